@@ -1,5 +1,6 @@
-# Three nodes on one machine. alpha creates the cluster, and leaves a token for the others in a shared volume.
+# Three nodes on one machine. They found their cluster from a list and a secret.
 #
+#   (umask 077; echo "QUORATE_SECRET=$(openssl rand -hex 16)" >> .env)
 #   docker compose up -d
 #   docker compose exec bravo quorate status
 #   docker compose stop alpha                  # mastership moves
@@ -18,27 +19,26 @@ x-node: &node
   cap_add: [NET_ADMIN, NET_RAW]
 x-cluster: &cluster
   QUORATE_CLUSTER: shop
-  QUORATE_FOUNDER: alpha
-  QUORATE_INVITE: bravo,charlie
-  QUORATE_JOIN_FILE: /invitation/token
+  QUORATE_PEERS: alpha=alpha,bravo=bravo,charlie=charlie
+  QUORATE_SECRET: ${QUORATE_SECRET:?generate it as the first lines of compose.yaml show}
   # Taken from your shell, for a node that has lost its volume: see containers.md.
   QUORATE_JOIN:
 
 services:
   alpha:
     <<: *node
-    environment: {<<: *cluster, QUORATE_NAME: alpha, QUORATE_ADVERTISE: "alpha:9901"}
+    environment: {<<: *cluster, QUORATE_NAME: alpha}
     ports: ["127.0.0.1:9902:9902", "127.0.0.1:9943:9943"]
-    volumes: ["alpha:/var/lib/quorate", "invitation:/invitation"]
+    volumes: ["alpha:/var/lib/quorate"]
   bravo:
     <<: *node
-    environment: {<<: *cluster, QUORATE_NAME: bravo, QUORATE_ADVERTISE: "bravo:9901"}
+    environment: {<<: *cluster, QUORATE_NAME: bravo}
     ports: ["127.0.0.1:9912:9902", "127.0.0.1:9953:9943"]
-    volumes: ["bravo:/var/lib/quorate", "invitation:/invitation:ro"]
+    volumes: ["bravo:/var/lib/quorate"]
   charlie:
     <<: *node
-    environment: {<<: *cluster, QUORATE_NAME: charlie, QUORATE_ADVERTISE: "charlie:9901"}
+    environment: {<<: *cluster, QUORATE_NAME: charlie}
     ports: ["127.0.0.1:9922:9902", "127.0.0.1:9963:9943"]
-    volumes: ["charlie:/var/lib/quorate", "invitation:/invitation:ro"]
+    volumes: ["charlie:/var/lib/quorate"]
 
-volumes: {alpha: {}, bravo: {}, charlie: {}, invitation: {}}
+volumes: {alpha: {}, bravo: {}, charlie: {}}

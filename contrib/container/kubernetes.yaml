@@ -1,9 +1,8 @@
-# Three nodes. quorate-0 creates the cluster; the others wait for their token:
+# Three nodes, which found their cluster from a list and a secret. Create the secret first:
 #
-#   kubectl exec quorate-0 -- quorate invite --name quorate-1,quorate-2 |
-#       kubectl create secret generic quorate-join --from-file=token=/dev/stdin
+#   openssl rand -hex 16 | kubectl create secret generic quorate --from-file=secret=/dev/stdin
 #
-# Keep that secret: it prevents quorate-0 from founding a second cluster if it loses its volume.
+# A pod that has lost its volume needs a join token as the key `token` of the secret quorate-join, and a restart.
 apiVersion: v1
 kind: Service
 metadata: {name: quorate}
@@ -43,10 +42,14 @@ spec:
           env:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: QUORATE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).quorate.$(NAMESPACE).svc.cluster.local:9901"}
             - {name: QUORATE_CLUSTER, value: shop}
-            - {name: QUORATE_FOUNDER, value: quorate-0}
-            - {name: QUORATE_JOIN_FILE, value: /invitation/token}
+            - name: QUORATE_PEERS
+              value: >-
+                quorate-0=quorate-0.quorate.$(NAMESPACE).svc.cluster.local,
+                quorate-1=quorate-1.quorate.$(NAMESPACE).svc.cluster.local,
+                quorate-2=quorate-2.quorate.$(NAMESPACE).svc.cluster.local
+            - {name: QUORATE_SECRET, valueFrom: {secretKeyRef: {name: quorate, key: secret}}}
+            - {name: QUORATE_JOIN, valueFrom: {secretKeyRef: {name: quorate-join, key: token, optional: true}}}
           # Nothing answers while a node waits to join.
           startupProbe: {httpGet: {path: /liveness, port: 9902}, periodSeconds: 2, failureThreshold: 1800}
           livenessProbe: {httpGet: {path: /liveness, port: 9902}, periodSeconds: 5, failureThreshold: 6}
@@ -54,9 +57,6 @@ spec:
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: state, mountPath: /var/lib/quorate}
-            - {name: invitation, mountPath: /invitation, readOnly: true}
-      volumes:
-        - {name: invitation, secret: {secretName: quorate-join, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: state}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}

@@ -23,7 +23,7 @@ use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::{remote, trust};
+use crate::{named_node, remote, trust};
 
 /// The timeout for connecting, for sending a request, and for receiving a response that the daemon
 /// can give immediately.
@@ -37,6 +37,10 @@ const OLDER_DAEMON: &str = "the daemon runs an older release, which does not sup
 pub enum ClientError {
     /// No process is listening on the socket.
     NotRunning(ResolvedPath),
+    /// The daemon does not use the files that the user has named. Contains the error message.
+    OtherNode(String),
+    /// The daemon is waiting for the other nodes of `--peers`. Contains the daemon's explanation.
+    Gathering(String),
     /// The current user is not permitted to connect to the socket.
     Denied(ResolvedPath),
     /// The node given with `--host` cannot be reached. Contains the error message.
@@ -96,6 +100,8 @@ impl fmt::Display for ClientError {
             ),
             Self::Refused(message)
             | Self::Busy(message)
+            | Self::OtherNode(message)
+            | Self::Gathering(message)
             | Self::Unreachable(message)
             | Self::Forbidden(message) => f.write_str(message),
             Self::UnexpectedReply(path) => write!(
@@ -112,7 +118,9 @@ impl core::error::Error for ClientError {}
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let exit = match error {
-            ClientError::NotRunning(_) | ClientError::Unreachable(_) => Exit::Unreachable,
+            ClientError::NotRunning(_)
+            | ClientError::OtherNode(_)
+            | ClientError::Unreachable(_) => Exit::Unreachable,
             ClientError::Denied(_) | ClientError::Forbidden(_) | ClientError::Untrusted(..) => {
                 Exit::Permission
             }
@@ -121,6 +129,7 @@ impl From<ClientError> for Failure {
             | ClientError::Disconnected(..)
             | ClientError::Refused(_)
             | ClientError::Busy(_)
+            | ClientError::Gathering(_)
             | ClientError::UnexpectedReply(_) => Exit::TryAgain,
         };
         Self::new(exit, error.to_string())
@@ -158,8 +167,16 @@ impl Client {
     ///
     /// # Errors
     /// Returns `NotRunning`, `Denied`, `Untrusted`, `TooLong`, `TimedOut` or `Disconnected`. With
-    /// `--host`, it may also return `Unreachable`, `Forbidden` or `Busy`.
+    /// `--host`, it may also return `Unreachable`, `Forbidden` or `Busy`. If the user has named
+    /// files but no socket, it may also return `OtherNode`, or any error of a request.
     pub fn connect(socket: &ResolvedPath, limit: Duration) -> Result<Self, ClientError> {
+        if let Some(named) = &socket.named_files {
+            named_node::check(socket, named, || Self::open(socket, limit))?;
+        }
+        Self::open(socket, limit)
+    }
+
+    fn open(socket: &ResolvedPath, limit: Duration) -> Result<Self, ClientError> {
         let path = socket.path.clone();
         if let Some(remote) = &socket.remote {
             return remote::connect(remote, limit).map(|stream| Self { stream, path });
@@ -211,7 +228,11 @@ impl Client {
             io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
         ));
         if has_hung_up
-            && let Err(refusal @ (ClientError::Refused(_) | ClientError::Busy(_))) = self.receive()
+            && let Err(
+                refusal @ (ClientError::Refused(_)
+                | ClientError::Busy(_)
+                | ClientError::Gathering(_)),
+            ) = self.receive()
         {
             return Err(refusal);
         }
@@ -223,6 +244,9 @@ impl Client {
     pub fn receive(&mut self) -> Result<Response, ClientError> {
         let response =
             control_frame::read(&mut self.stream).map_err(|error| self.classify(error))?;
+        if let Response::Gathering { message } = response {
+            return Err(ClientError::Gathering(message));
+        }
         let Response::Error(report) = response else { return Ok(response) };
 
         Err(match report {

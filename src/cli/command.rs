@@ -20,6 +20,8 @@ pub struct Flag {
     pub value: Option<&'static str>,
     /// Whether the flag must be given.
     pub required: bool,
+    /// Whether the flag may be given several times. Its values are then joined with commas.
+    pub is_repeatable: bool,
     /// A one-line description of the flag.
     pub about: &'static str,
 }
@@ -146,12 +148,12 @@ pub(super) fn print(text: String) -> Parsed {
 
 /// Declares an optional flag that takes no value.
 pub const fn switch(long: &'static str, about: &'static str) -> Flag {
-    Flag { long, short: None, value: None, required: false, about }
+    Flag { long, short: None, value: None, required: false, is_repeatable: false, about }
 }
 
 /// Declares an optional flag that takes a value.
 pub const fn option(long: &'static str, value: &'static str, about: &'static str) -> Flag {
-    Flag { long, short: None, value: Some(value), required: false, about }
+    Flag { long, short: None, value: Some(value), required: false, is_repeatable: false, about }
 }
 
 /// Declares a command without flags or operands, and with the default `Access` of its group.
@@ -190,6 +192,7 @@ pub const fn spec(
 
 /// The flags that every command accepts.
 pub static GLOBAL_FLAGS: &[Flag] = &[
+    option("home", "DIR", "one directory for all files of this node"),
     option("config", "FILE", "this node's node.yaml"),
     option("state-dir", "DIR", "this node's state directory"),
     option("socket", "PATH", "the daemon's control socket"),

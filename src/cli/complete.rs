@@ -14,7 +14,7 @@ use quorate_config::settings::hooks::HookName;
 use quorate_config::settings::keys::Mapping;
 use quorate_config::settings::names;
 use quorate_config::settings::operators::Permission;
-use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::settings::paths::{Flags, Paths, ResolvedPath};
 use quorate_config::settings::timing::PRESETS;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{DocumentReport, Request};
@@ -52,8 +52,8 @@ struct LineState {
     operand_count: usize,
     /// The long flags that are already on the line. They are not offered again.
     given_flags: Vec<String>,
-    /// The value of `--socket`, if it is on the line.
-    socket: Option<PathBuf>,
+    /// The values of `--socket` and `--home`, if they are on the line.
+    paths: Flags,
     /// True if nothing can be completed, because the command is unknown or the remaining words are
     /// arguments of another program.
     is_finished: bool,
@@ -69,8 +69,10 @@ impl LineState {
     fn read_word(&mut self, word: &str) {
         if let Some(flag) = self.pending_flag.take() {
             // The word is the value of the preceding flag.
-            if flag.long == "socket" {
-                self.socket = Some(PathBuf::from(word));
+            match flag.long {
+                "socket" => self.paths.socket = Some(PathBuf::from(word)),
+                "home" => self.paths.home = Some(PathBuf::from(word)),
+                _ => {}
             }
         } else if let Some(long) = word.strip_prefix("--") {
             // The word is `--flag` or `--flag=VALUE`.
@@ -103,10 +105,13 @@ impl LineState {
         }
     }
 
-    /// Returns the socket given with `--socket`, or else the default socket.
+    /// Returns the socket that the line selects, or else the default socket.
     fn socket(&self, paths: &Paths) -> ResolvedPath {
-        let typed = |path| ResolvedPath::local(path, "--socket");
-        self.socket.clone().map_or_else(|| paths.socket.clone(), typed)
+        if self.paths == Flags::default() {
+            return paths.socket.clone();
+        }
+        // A flag overrides the environment and the user's defaults.
+        Paths::resolve(&self.paths, |_| None, 0).socket
     }
 
     /// Returns the placeholder of the operand being typed, such as `NODE`. Returns an empty string
@@ -236,7 +241,7 @@ impl Candidates<'_> {
                 for role in wait::ROLES {
                     self.add(&format!("role={role}"), "this node has that role");
                 }
-                &["master", "quorum", "master=", "node=", "revision="]
+                &["master", "failover", "quorum", "master=", "node=", "revision="]
             }
             _ => &[],
         };

@@ -122,9 +122,10 @@ pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> Failure {
     let message = error.to_string();
     match error {
         ClientError::Refused(_) => Failure::new(Exit::No, message),
-        ClientError::Busy(_) => Failure::new(Exit::TryAgain, message),
+        ClientError::Busy(_) | ClientError::Gathering(_) => Failure::new(Exit::TryAgain, message),
         ClientError::Forbidden(_) => Failure::new(Exit::Permission, message),
         ClientError::NotRunning(_)
+        | ClientError::OtherNode(_)
         | ClientError::Unreachable(_)
         | ClientError::Denied(_)
         | ClientError::Untrusted(..)

@@ -30,6 +30,7 @@ pub mod help;
 mod man;
 mod complete;
 pub mod client;
+mod named_node;
 mod remote;
 pub mod trust;
 pub mod edit;

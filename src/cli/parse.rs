@@ -42,6 +42,7 @@ fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
     let paths = Flags {
         host: host(spec, &mut args)?,
         operator_key: args.path("operator-key")?,
+        home: args.path("home")?,
         config: args.path("config")?,
         state_dir: args.path("state-dir")?,
         socket: socket(&mut args)?,
@@ -175,10 +176,12 @@ impl CommandLine {
             Some(_) => parser.value().map_err(|error| self.args.error(error.to_string()))?,
             None => OsString::new(),
         };
-        match self.args.flags.insert(flag.long, value) {
-            None => Ok(()),
-            Some(_) => Err(self.args.error(format!("--{long} is given twice"))),
+        match self.args.flags.get_mut(flag.long) {
+            None => drop(self.args.flags.insert(flag.long, value)),
+            Some(list) if flag.is_repeatable => list.extend([",".into(), value]),
+            Some(_) => return Err(self.args.error(format!("--{long} is given twice"))),
         }
+        Ok(())
     }
 
     /// Selects the command or group called `name`. Aliases must already be resolved.
@@ -231,7 +234,8 @@ fn host(spec: Option<&CommandSpec>, args: &mut Args) -> Result<Option<String>, U
         return Ok(host);
     }
 
-    let path_flag = ["socket", "config", "state-dir"].into_iter().find(|flag| args.has(flag));
+    let path_flag =
+        ["socket", "config", "state-dir", "home"].into_iter().find(|flag| args.has(flag));
     let has_key_flag = args.has("operator-key");
 
     // For a command about the whole cluster, any node in the operator's key file can be contacted.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use quorate_cli::input;
+use quorate_config::wire::environment;
 use quorate_monitor::settings::escape::Syntax;
 use quorate_system::failure::{Exit, Failure};
 
@@ -71,6 +72,7 @@ fn uri(file: &Path) -> io::Result<(String, &'static str)> {
 #[expect(clippy::disallowed_methods, reason = "sqlite3 is started here only")]
 fn query(name: &str, uri: &str, sql: &str) -> Result<String, Failure> {
     let mut command = Command::new("sqlite3");
+    command.env_remove(environment::SECRET);
     // `-init` keeps ~/.sqliterc from changing the format.
     command.args(["-init", "/dev/null", "-batch", "-bail", "-readonly", "-json"]);
     command.args(["-cmd", ".timeout 10000", uri, sql]).stdin(Stdio::null());

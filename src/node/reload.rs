@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use log::LevelFilter;
 use quorate_config::settings::node::{self, LogFormat, NodeSettings};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
@@ -16,7 +17,10 @@ use crate::storage::config_files;
 pub(super) fn read_settings(config: &Path) -> Result<NodeSettings, Failure> {
     let shown = config.display().to_string();
     let text = config_files::read_if_there(config)?.ok_or_else(|| {
-        let message = format!("{shown} does not exist: run `quorate init` or `quorate join` first");
+        let message = format!(
+            "{shown} does not exist: run `quorate init` or `quorate join` first, or \
+             name the nodes with --peers"
+        );
         Failure::new(Exit::NoInput, message)
     })?;
 
@@ -34,6 +38,7 @@ pub(super) fn read_settings(config: &Path) -> Result<NodeSettings, Failure> {
 pub(super) fn reload(
     config: &Path,
     old: NodeSettings,
+    log_level: Option<LevelFilter>,
     hooks: Option<&HookConfig>,
     counters: &Counters,
 ) -> (NodeSettings, Option<Vec<&'static str>>) {
@@ -46,7 +51,7 @@ pub(super) fn reload(
         }
     };
 
-    logger::change(level(&new), is_json(&new));
+    logger::change(level(&new, log_level), is_json(&new));
 
     // A newly added `fence` hook needs a restart, because the daemon decides only once, at
     // start-up, whether it must wait for that hook before acting as master.
@@ -73,8 +78,10 @@ fn has_fence(settings: &NodeSettings) -> bool {
     settings.hooks.as_ref().is_some_and(|hooks| hooks.fence.is_some())
 }
 
-pub(super) fn level(settings: &NodeSettings) -> log::LevelFilter {
-    settings.log.level
+/// Returns the log level: `log_level`, which is the value of `--log-level`, or else that of
+/// node.yaml.
+pub(super) fn level(settings: &NodeSettings, log_level: Option<LevelFilter>) -> LevelFilter {
+    log_level.unwrap_or(settings.log.level)
 }
 
 /// Returns whether the log format is JSON.

@@ -4,7 +4,7 @@
 //! | message | when it is sent |
 //! |---|---|
 //! | `STATUS=`, `EXTEND_TIMEOUT_USEC=` | while waiting for programs to stop that this node ran as master |
-//! | `READY=1` | once peers and local programs can connect, even without a majority |
+//! | `READY=1` | once peers and local programs can connect, even without a majority or a cluster |
 //! | `STATUS=` | whenever the one-line status of this node changes |
 //! | `WATCHDOG=1` | four times per watchdog timeout, while the election loop is alive (see `GET /liveness`) |
 //! | `RELOADING=1` | before node.yaml is read again; `READY=1` follows, even if the file is invalid |
@@ -91,6 +91,12 @@ impl ServiceManager {
     /// timeout by `timeout`.
     pub fn waiting(&self, status: &str, timeout: Duration) {
         self.notify(&format!("STATUS={status}\nEXTEND_TIMEOUT_USEC={}", timeout.as_micros()));
+    }
+
+    /// Reports that the daemon is alive and waits for the nodes of `--peers`. It counts as ready,
+    /// because neither a boot nor a script that starts one node after another may wait with it.
+    pub(crate) fn gathering(&self, status: &str) {
+        self.notify(&format!("{READY}\nWATCHDOG=1\nSTATUS={status}"));
     }
 
     /// Reports that node.yaml is being reloaded. The timestamp lets systemd match the message to

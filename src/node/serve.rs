@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
+use log::LevelFilter;
 use quorate_config::settings::address::Address;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
@@ -25,7 +26,7 @@ use quorate_system::{clock, rlimit};
 
 use self::shutdown::{check_undone, leave, stop};
 use self::startup::{Startup, start, start_election_loop, start_hardware_watchdog};
-use crate::control::socket::ControlSocket;
+use crate::control::socket::{self, ControlSocket};
 use crate::control::{Control, report};
 use crate::core::driver::Driver;
 use crate::events::logger as lines;
@@ -39,6 +40,7 @@ use crate::peer_requests::PeerRequests;
 use crate::reload::{is_json, level, read_settings, reload};
 use crate::sd_notify::ServiceManager;
 use crate::services::Services;
+use crate::setup::serve_flags::ServeFlags;
 use crate::setup::{first_start, identity, load_state};
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_dir::StateDir;
@@ -52,10 +54,10 @@ const FLUSH_WITHIN: Duration = Duration::from_secs(1);
 const LOG_FLUSH_WITHIN: Duration = Duration::from_millis(200);
 
 /// The options of `quorate serve`.
-#[derive(Clone, Debug)]
 pub struct ServeOptions {
     /// The paths of all files.
     pub paths: Paths,
+    pub flags: ServeFlags,
     /// The extensions that this build adds to the daemon, in start order. The list is empty in the
     /// small build, which leaves out monitoring.
     pub extensions: Vec<ExtensionSpec>,
@@ -94,8 +96,10 @@ struct Parts {
 /// Starts the daemon, serves until a signal arrives, and shuts down. The result is also `Ok` if a
 /// signal interrupts one of the waits during startup.
 fn run(options: &ServeOptions) -> Result<(), Failure> {
-    let paths = &options.paths;
+    let ServeOptions { paths, flags, .. } = options;
     let started = clock::now();
+    let log_level = flags.log_level()?;
+    socket::check_length(&paths.socket.path)?;
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
 
@@ -104,13 +108,15 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     // `ensure_state` may have to wait for a long time. If a signal interrupts that wait, it returns
     // `Break`, and the daemon exits.
     let signals = catch_signals()?;
-    let Continue(origin) = first_start::ensure_state(paths, &signals)? else { return Ok(()) };
+    let Continue(origin) = first_start::ensure_state(paths, flags, &signals)? else {
+        return Ok(());
+    };
 
     let config = &paths.config.path;
     let settings = read_settings(config)?;
     let limits = ChildLimits::current();
     let prepared_hooks = PreparedHooks::prepare(&settings, paths, limits)?;
-    start_log(&settings)?;
+    start_log(&settings, log_level)?;
     abort_on_panic();
     rlimit::raise_open_files()?;
 
@@ -119,7 +125,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     identity::settle_keys(&directory, &settings.id)?;
     let keys = identity::load_keys(&directory)?;
     let mut store = load_state::load_state(directory, &settings, keys.pin())?;
-    first_start::log_differences(&settings, &store.last().committed.config);
+    first_start::log_differences(flags, &settings, &store.last().committed);
 
     // Terminate any processes that a previous run of the daemon has left behind. `crashed` is
     // `Some` if that run crashed while this node was master.
@@ -154,7 +160,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     warn_of_port(&parts);
     notify_ready(&parts)?;
 
-    let shutdown = handle_signals(&mut parts, paths, settings, limits);
+    let shutdown = handle_signals(&mut parts, paths, settings, log_level, limits);
     stop(&parts, if shutdown.is_ok() { FLUSH_WITHIN } else { Duration::ZERO });
     shutdown.and_then(|()| check_undone(&parts))
 }
@@ -165,6 +171,7 @@ fn handle_signals(
     parts: &mut Parts,
     paths: &Paths,
     mut settings: NodeSettings,
+    log_level: Option<LevelFilter>,
     limits: ChildLimits,
 ) -> Result<(), Failure> {
     let mut has_tried_hooks = false;
@@ -176,7 +183,7 @@ fn handle_signals(
                 let counters = parts.driver.counters();
                 let old_hooks = settings.hooks.clone();
                 let (reloaded, needs_restart) =
-                    reload(config, settings, parts.hooks.as_deref(), counters);
+                    reload(config, settings, log_level, parts.hooks.as_deref(), counters);
                 settings = reloaded;
                 if let Some(keys) = needs_restart {
                     parts.control.set_needs_restart(keys);
@@ -212,8 +219,8 @@ fn catch_signals() -> Result<Receiver<Signal>, Failure> {
         .map_err(|error| Failure::of_system(Exit::InputOutput, "cannot catch signals", &error))
 }
 
-fn start_log(settings: &NodeSettings) -> Result<(), Failure> {
-    let writer = lines::start(&settings.id, level(settings), is_json(settings));
+fn start_log(settings: &NodeSettings, log_level: Option<LevelFilter>) -> Result<(), Failure> {
+    let writer = lines::start(&settings.id, level(settings, log_level), is_json(settings));
     if let Some(writer) = writer {
         spawn("log", move || writer.run()).map_err(Failure::from)?;
     }

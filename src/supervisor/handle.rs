@@ -316,6 +316,7 @@ fn start(
         .arg0("quorate")
         .arg(run_supervisor::NAME)
         .args(cmd)
+        .env_remove(environment::SECRET)
         .envs(service.map(|name| (environment::SERVICE, name)))
         .stdin(Stdio::from(channel))
         .stdout(stream(output.filter(|output| output.has_stdout))?)

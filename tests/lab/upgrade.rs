@@ -381,3 +381,19 @@ fn the_state_stored_by_the_first_published_build_is_still_fully_usable() {
     restored.identify(&[]);
     restored.ask(&["restore", place.path().join("shop.backup").to_str().unwrap()]).printed();
 }
+
+#[test]
+fn an_older_daemon_is_refused_unless_it_has_the_named_state() {
+    with_each_older(|older| {
+        let (cluster, ..) = started_with_older(older);
+        let socket = format!("QUORATE_SOCKET={}", cluster.nodes[0].socket().display());
+        for (flag, file) in [("--config", "node.yaml"), ("--state-dir", "state")] {
+            let status_of = |node: &Node| {
+                let path = node.home.join(file);
+                run(&[], ["env", &socket, QUORATE, "status", flag, path.to_str().unwrap()])
+            };
+            status_of(&cluster.nodes[0]).printed();
+            status_of(&cluster.nodes[1]).refused(69, &["belongs to another node"]);
+        }
+    });
+}

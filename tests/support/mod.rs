@@ -16,6 +16,7 @@ pub(crate) mod http;
 pub(crate) mod importing;
 pub(crate) mod installing;
 pub(crate) mod jobs;
+pub(crate) mod listed_nodes;
 pub(crate) mod load;
 pub(crate) mod master_poller;
 pub(crate) mod node;

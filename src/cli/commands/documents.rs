@@ -130,9 +130,11 @@ pub(super) fn daemon_or_files<T>(
     read: impl FnOnce(Failure) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     match answer {
-        Err(error @ (ClientError::NotRunning(_) | ClientError::TimedOut(_)))
-            if paths.socket.remote.is_none() =>
-        {
+        Err(
+            error @ (ClientError::NotRunning(_)
+            | ClientError::OtherNode(_)
+            | ClientError::TimedOut(_)),
+        ) if paths.socket.remote.is_none() => {
             let stored = read(error.into())?;
             console.note(&format!("the daemon does not answer: read from {}", place.display()));
             Ok(stored)

@@ -17,6 +17,7 @@ use quorate_config::settings::extension::unrecognized_renames;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::{ConfigError, cluster, destination, masks};
 use quorate_config::wire::control::DocumentReport;
+use quorate_config::wire::environment;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::Args;
@@ -264,6 +265,7 @@ fn open_editor(file: &Path) -> Result<(), Failure> {
     let status = Command::new("/bin/sh")
         .args(["-c", &format!("{editor} \"$1\""), "quorate"])
         .arg(file)
+        .env_remove(environment::SECRET)
         .status();
     let status = match status {
         Ok(status) if status.success() => return Ok(()),

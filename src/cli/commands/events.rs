@@ -177,6 +177,7 @@ fn is_daemon_away(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::NotRunning(_)
+            | ClientError::Gathering(_)
             | ClientError::Unreachable(_)
             | ClientError::TimedOut(_)
             | ClientError::Disconnected(..)

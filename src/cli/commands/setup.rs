@@ -1,6 +1,7 @@
 //! The commands `init`, `join` and `serve`. This module mainly parses their arguments. The
 //! `quorate_node` crate does the work and prints the result.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,12 +10,13 @@ use quorate_config::wire::token::TokenFrom;
 use quorate_node::serve::{self, ServeOptions};
 use quorate_node::setup::init::{self, InitOptions};
 use quorate_node::setup::join::{self, JoinOptions};
+use quorate_node::setup::serve_flags::ServeFlags;
 use quorate_node::setup::{founder, recovery};
 use quorate_system::failure::Exit;
 
 use crate::args::Args;
 use crate::command::CommandGroup::Run;
-use crate::command::{Access, CommandSpec, Operand, Parsed, action, option, spec, switch};
+use crate::command::{Access, CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 use crate::start::{daemon_service, start};
 
 pub(super) const INIT: CommandSpec = CommandSpec {
@@ -162,6 +164,23 @@ fn join(args: &mut Args) -> Parsed {
 }
 
 pub(super) const SERVE: CommandSpec = CommandSpec {
+    flags: &[
+        option("name", "ID", "this node's name (default: the host name)"),
+        option("id", "ID", "the same as --name"),
+        option("peers", "LIST", "all nodes of a new cluster: NAME=HOST[:PORT],..."),
+        Flag { is_repeatable: true, ..option("peer", "ENTRY", "one entry of --peers; repeat it") },
+        option("secret-file", "FILE", "the secret for --peers (default: $QUORATE_SECRET)"),
+        option("cluster", "NAME", "the cluster to create (with --peers: quorate)"),
+        option("join", "TOKEN", "join with this token"),
+        option("join-file", "FILE", "wait for a token in this file, and join"),
+        option("founder", "ID", "the only node that acts on --cluster"),
+        option("invite", "NAMES", "write a token for these nodes to --join-file"),
+        option("advertise", "HOST:PORT", "where the other nodes connect (default port 9901)"),
+        option("listen", "HOST:PORT", "where this node listens for them"),
+        option("http", "HOST:PORT", "the address of the HTTP server, or off"),
+        switch("may-move", "let the state move to another machine or path"),
+        option("log-level", "SEVERITY", "error, warn, info, debug or trace"),
+    ],
     about: "Runs the daemon in the foreground, and logs to standard error.\n\n\
             - SIGTERM hands mastership over and exits. A second SIGTERM exits sooner.\n\
             - SIGINT does the same, and is meant for a restart.\n\
@@ -173,9 +192,11 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
             returns 200 on the master and 503 on other nodes, and / lists all paths. With\n\
             `acting_log: FILE` in node.yaml, the daemon records in FILE when it acts as\n\
             master, for audits.\n\n\
-            If the node has no state, the daemon creates the cluster $QUORATE_CLUSTER, or\n\
-            joins with the token in $QUORATE_JOIN or in the file $QUORATE_JOIN_FILE. The\n\
-            node's name is then $QUORATE_NAME, and its address is $QUORATE_ADVERTISE.",
+            A node without a state founds a cluster with --peers, creates one alone with\n\
+            --cluster, or joins with a token. All nodes of --peers need the same list and\n\
+            the same secret, and wait for each other. Only --log-level applies after the\n\
+            first start. Each flag has a variable, such as $QUORATE_JOIN_FILE for\n\
+            --join-file. See from-flags.md.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),
         (66, "there is no state yet: run `quorate init` or `quorate join`"),
@@ -186,14 +207,30 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
         (78, "the configuration is invalid"),
     ],
     access: Access::Daemon,
-    examples: "quorate serve",
+    examples: "quorate serve\n\
+               quorate serve --name a --peers a=10.0.0.1,b=10.0.0.2,c=10.0.0.3",
     ..spec("serve", Run, "run this node's daemon", serve)
 };
 
-fn serve(_: &mut Args) -> Parsed {
+fn serve(args: &mut Args) -> Parsed {
+    let mut typed = BTreeMap::new();
+    for flag in SERVE.flags {
+        let Some(text) = args.text(flag.long)? else { continue };
+        let value = if flag.value.is_some() { text } else { "true".to_owned() };
+        let long = match flag.long {
+            "id" => "name",
+            "peer" => "peers",
+            long => long,
+        };
+        if typed.insert(long, value).is_some() {
+            return Err(args.error(format!("use either --{long} or --{}", flag.long)));
+        }
+    }
+
     action(|paths, _| {
         Ok(serve::serve(&ServeOptions {
             paths: paths.clone(),
+            flags: ServeFlags::new(typed),
             extensions: super::daemon_extensions(),
         }))
     })

@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use quorate_config::assessment::what_if;
 use quorate_config::settings::names;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::suggest::{is_same, meant, nearest, same_in};
@@ -36,11 +37,12 @@ pub(super) const WAIT: CommandSpec = CommandSpec {
             are:\n\n\
             - `master`: there is a master\n\
             - `master=ID`: that node is master\n\
+            - `failover`: another node would take over if the master failed now\n\
             - `quorum`: this node has a quorum\n\
             - `node=ID`: this node is connected to that node\n\
             - `revision=N`: cluster.yaml has that revision or a later revision\n\
             - `role=ROLE`: this node is master, winner, stopping, candidate or follower",
-    exits: &[DENIED, (124, "timed out")],
+    exits: &[(69, "the daemon belongs to another node"), DENIED, (124, "timed out")],
     access: Access::Node,
     examples: "quorate wait --for master --timeout 1m\n\
                quorate wait --for role=master",
@@ -61,6 +63,8 @@ pub const ROLES: [&str; 5] = ["master", "winner", "stopping", "candidate", "foll
 pub enum WaitCondition {
     /// Some node is master.
     Master,
+    /// The cluster would survive the loss of its master.
+    Failover,
     /// This node has a quorum.
     Quorum,
     /// The local node has the given role.
@@ -75,7 +79,7 @@ pub enum WaitCondition {
 
 impl WaitCondition {
     pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
-        const GOALS: &str = "master, quorum, master=ID, node=ID, revision=N or role=ROLE";
+        const GOALS: &str = "master, failover, quorum, master=ID, node=ID, revision=N or role=ROLE";
         let Some(text) = args.text("for")? else {
             return Err(args.error(format!("--for is missing: {GOALS}")));
         };
@@ -87,6 +91,7 @@ impl WaitCondition {
 
         match text.split_once('=') {
             None if is_same(&text, "master") => return Ok(Self::Master),
+            None if is_same(&text, "failover") => return Ok(Self::Failover),
             None if is_same(&text, "quorum") => return Ok(Self::Quorum),
             Some(("master", id)) => return parse_node(id).map(Self::MasterIs),
             Some(("node", id)) => return parse_node(id).map(Self::Node),
@@ -104,7 +109,8 @@ impl WaitCondition {
         }
 
         // The goal is invalid. Suggest the one that the user probably meant.
-        let goals = ["master", "quorum", "master=", "node=", "revision="].map(str::to_owned);
+        let goals =
+            ["master", "failover", "quorum", "master=", "node=", "revision="].map(str::to_owned);
         let goals: Vec<String> =
             goals.into_iter().chain(ROLES.map(|role| format!("role={role}"))).collect();
         let meant = match ROLES.iter().find(|role| **role == text) {
@@ -131,12 +137,16 @@ fn wait(socket: &ResolvedPath, condition: &WaitCondition, timeout: Duration) -> 
         let limit = waited.left_of(timeout).clamp(min_limit, ANSWER_LIMIT);
         let last_state = match client::status(socket, limit) {
             Ok(report) if is_reached(&report, condition) => return Ok(Exit::Done),
+            Ok(report) if *condition == WaitCondition::Failover => {
+                [vec![describe_state(&report)], report.blockers].concat().join("; ")
+            }
             Ok(report) => describe_state(&report),
             // Retrying does not help with these errors.
             Err(
                 error @ (ClientError::Denied(_)
                 | ClientError::Forbidden(_)
                 | ClientError::Untrusted(..)
+                | ClientError::OtherNode(_)
                 | ClientError::TooLong(_)),
             ) => {
                 return Err(error.into());
@@ -153,6 +163,7 @@ fn wait(socket: &ResolvedPath, condition: &WaitCondition, timeout: Duration) -> 
             let is_connected = await_events(client, left.min(POLL_ANYWAY));
             if !is_connected {
                 subscription = None;
+                pause(left.min(POLL_EVERY));
             }
         } else {
             // There is no subscription to the daemon's events yet, so create one. Do not wait for
@@ -200,6 +211,7 @@ fn is_reached(report: &StatusReport, condition: &WaitCondition) -> bool {
     match condition {
         WaitCondition::Master => master.is_some(),
         WaitCondition::MasterIs(node) => master == Some(meant(node.as_str(), &node_names)),
+        WaitCondition::Failover => what_if::is_ready_for_failover(report),
         WaitCondition::Quorum => report.quorum.ok,
         // Having the master role is not enough: the node's lease must also still be valid. The
         // second argument is the age of `report` in milliseconds, and the report has just arrived.

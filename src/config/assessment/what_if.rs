@@ -97,23 +97,8 @@ pub fn consequences(
     connectivity: &Connectivity,
     failover_ms: u64,
 ) -> Vec<Consequence> {
-    let StatusReport { node, master, quorum, ranking, .. } = status;
-    let Some(master) = master else { return Vec::new() };
-    if !quorum.ok {
-        return Vec::new();
-    }
-
-    let model = Model {
-        connectivity,
-        relays: &status.relays,
-        voters: voters(status),
-        unable_to_vote: unable_to_vote(status),
-        need: quorum.need,
-        master: &master.id,
-        is_automatic: ranking.automatic,
-        is_lag_fatal: ranking.lag_blocker.is_some(),
-        failover_ms,
-    };
+    let Some(model) = Model::of(status, connectivity, failover_ms) else { return Vec::new() };
+    let node = &status.node;
 
     // Simulate failures only for the voters that are still connected.
     let mut present: Vec<&str> = model.voters.iter().map(|(id, _)| *id).collect();
@@ -139,6 +124,27 @@ pub fn consequences(
     }
 
     found
+}
+
+/// Returns whether an eligible node would take over by itself if the master's daemon failed at this
+/// moment. Unlike `consequences`, this counts no voter that has only just started or been promoted.
+pub fn is_ready_for_failover(status: &StatusReport) -> bool {
+    let connectivity = Connectivity::of(status);
+    let Some(mut model) = Model::of(status, &connectivity, 0) else { return false };
+
+    for peer in &status.peers {
+        if peer.vote_ready != Some(true) || peer.position.as_ref() != Some(&status.committed) {
+            model.unable_to_vote.push(&peer.id);
+        }
+    }
+    if status.vote_ready == Some(false) {
+        model.unable_to_vote.push(&status.node);
+    }
+    // A node that cannot vote cannot elect itself either.
+    model.voters.retain(|(id, _)| !model.unable_to_vote.contains(id));
+
+    let successors = model.candidates(Succession::Ready, Loss::Machine(&[model.master]));
+    model.is_automatic && status.accepted == status.committed && successors.is_some()
 }
 
 /// Returns all voters, sorted by name, each with its ability to succeed the master.
@@ -196,7 +202,31 @@ fn succession(ranking: &RankingReport, id: &str, role: Option<MemberRole>) -> Su
     }
 }
 
-impl Model<'_> {
+impl<'a> Model<'a> {
+    /// Returns `None` if the cluster has no master or no quorum.
+    fn of(
+        status: &'a StatusReport,
+        connectivity: &'a Connectivity,
+        failover_ms: u64,
+    ) -> Option<Self> {
+        let StatusReport { master, quorum, ranking, .. } = status;
+        if !quorum.ok {
+            return None;
+        }
+
+        Some(Self {
+            connectivity,
+            relays: &status.relays,
+            voters: voters(status),
+            unable_to_vote: unable_to_vote(status),
+            need: quorum.need,
+            master: &master.as_ref()?.id,
+            is_automatic: ranking.automatic,
+            is_lag_fatal: ranking.lag_blocker.is_some(),
+            failover_ms,
+        })
+    }
+
     /// Returns whether `node` has a working link with at least one voter.
     fn is_connected(&self, node: &str) -> bool {
         self.voters.iter().any(|(other, _)| self.connectivity.is_both_ways(other, node))

@@ -11,6 +11,7 @@
 
 pub mod address;
 pub mod pending_members;
+pub mod peer_list;
 mod check;
 pub mod cluster;
 mod command;

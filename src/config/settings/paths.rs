@@ -18,6 +18,7 @@ pub const SYSTEM_STATE_DIR: &str = "/var/lib/quorate";
 /// The command-line flags that override paths.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Flags {
+    pub home: Option<PathBuf>,
     pub config: Option<PathBuf>,
     pub state_dir: Option<PathBuf>,
     pub socket: Option<PathBuf>,
@@ -34,18 +35,53 @@ pub struct ResolvedPath {
     /// The remote node to connect to instead of a local control socket. If it is set, `path` only
     /// holds the node's name for messages.
     pub remote: Option<Box<Remote>>,
+    /// For a control socket: the files that its daemon must be using.
+    pub named_files: Option<Box<NamedFiles>>,
 }
+
+/// The files that the user has chosen more specifically than the control socket, for example with
+/// `--config` but without `--socket`. They say which node the user means.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NamedFiles {
+    pub config: Option<ResolvedPath>,
+    pub state_dir: Option<ResolvedPath>,
+}
+
+/// The sources of a path, in ascending order of precedence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Precedence {
+    Default,
+    HomeVariable,
+    Variable,
+    HomeFlag,
+    Flag,
+}
+
+/// The ways in which a user can choose one of the paths.
+struct PathNames {
+    flag: &'static str,
+    variable: &'static str,
+    /// The path below `--home`.
+    in_home: &'static str,
+}
+
+const CONFIG: PathNames =
+    PathNames { flag: "--config", variable: "QUORATE_CONFIG", in_home: "node.yaml" };
+const STATE_DIR: PathNames =
+    PathNames { flag: "--state-dir", variable: "QUORATE_DIR", in_home: "state" };
+const SOCKET: PathNames =
+    PathNames { flag: "--socket", variable: "QUORATE_SOCKET", in_home: "quorate.sock" };
 
 impl ResolvedPath {
     /// Creates a path on this machine.
     pub fn local(path: PathBuf, origin: &str) -> Self {
-        Self { path, origin: origin.to_owned(), remote: None }
+        Self { path, origin: origin.to_owned(), remote: None, named_files: None }
     }
 
     pub fn remote(remote: Remote) -> Self {
         let path = PathBuf::from(&remote.host);
         let origin = "--host".to_owned();
-        Self { path, origin, remote: Some(Box::new(remote)) }
+        Self { path, origin, remote: Some(Box::new(remote)), named_files: None }
     }
 }
 
@@ -70,32 +106,36 @@ pub struct Paths {
 
 impl Paths {
     /// Resolves all paths. Flags take precedence over environment variables, which take precedence
-    /// over the defaults.
+    /// over the defaults. The flag or variable for one path overrides that for the home directory.
     ///
     /// `variable` looks up an environment variable, and an empty value counts as unset. `euid` is
     /// the effective user id.
     pub fn resolve(flags: &Flags, variable: impl Fn(&str) -> Option<OsString>, euid: u32) -> Self {
         let environment = Environment { variable, euid };
-        let from_flag = |flag: &Option<PathBuf>, name| {
-            flag.clone().map(|path| ResolvedPath::local(path, &format!("--{name}")))
+        let choose = |names, flag: &Option<PathBuf>, default| {
+            environment.choose(names, flag.as_deref(), flags.home.as_deref(), default)
         };
+        let (config, config_source) = choose(&CONFIG, &flags.config, environment.config());
+        let (state_dir, state_source) =
+            choose(&STATE_DIR, &flags.state_dir, environment.state_dir());
+        let (mut socket, socket_source) = choose(&SOCKET, &flags.socket, environment.socket());
+
+        if config_source.max(state_source) > socket_source {
+            socket.named_files = Some(Box::new(NamedFiles {
+                config: (config_source > socket_source).then(|| config.clone()),
+                state_dir: (state_source > socket_source).then(|| state_dir.clone()),
+            }));
+        }
 
         // There is deliberately no environment variable for `--host`. If one were set, a script
         // such as `quorate is-master && JOB` could unknowingly ask a remote node instead of the
         // local one.
-        let remote = flags.host.clone().map(|host| {
+        if let Some(host) = flags.host.clone() {
             let key_file = environment.operator_key(flags);
-            ResolvedPath::remote(Remote { host, key_file })
-        });
-
-        Self {
-            config: from_flag(&flags.config, "config").unwrap_or_else(|| environment.config()),
-            state_dir: from_flag(&flags.state_dir, "state-dir")
-                .unwrap_or_else(|| environment.state_dir()),
-            socket: from_flag(&flags.socket, "socket")
-                .or(remote)
-                .unwrap_or_else(|| environment.socket()),
+            socket = ResolvedPath::remote(Remote { host, key_file });
         }
+
+        Self { config, state_dir, socket }
     }
 
     /// Returns the paths that a client uses to reach the daemon.
@@ -161,9 +201,37 @@ struct Environment<F> {
 }
 
 impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
+    /// Returns the path from the source with the highest precedence. `flag` and `home` are the
+    /// values of the path's own flag and of `--home`.
+    fn choose(
+        &self,
+        names: &PathNames,
+        flag: Option<&Path>,
+        home: Option<&Path>,
+        default: ResolvedPath,
+    ) -> (ResolvedPath, Precedence) {
+        // The path is made absolute, because hooks and services get it and run in other directories.
+        let below = |home: &Path, origin| {
+            let path = home.join(names.in_home);
+            ResolvedPath::local(std::path::absolute(&path).unwrap_or(path), origin)
+        };
+
+        if let Some(path) = flag {
+            (ResolvedPath::local(path.into(), names.flag), Precedence::Flag)
+        } else if let Some(home) = home {
+            (below(home, "--home"), Precedence::HomeFlag)
+        } else if let Some(path) = self.in_variable(names.variable) {
+            (path, Precedence::Variable)
+        } else if let Some(home) = self.value("QUORATE_HOME") {
+            (below(home.as_ref(), "$QUORATE_HOME"), Precedence::HomeVariable)
+        } else {
+            (default, Precedence::Default)
+        }
+    }
+
+    /// Returns the default path of node.yaml.
     fn config(&self) -> ResolvedPath {
-        self.in_variable("QUORATE_CONFIG")
-            .or_else(|| self.for_root(SYSTEM_CONFIG))
+        self.for_root(SYSTEM_CONFIG)
             .or_else(|| self.in_base("XDG_CONFIG_HOME", "quorate/node.yaml"))
             .or_else(|| self.in_base("HOME", ".config/quorate/node.yaml"))
             .unwrap_or_else(|| without_home(SYSTEM_CONFIG))
@@ -172,13 +240,13 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
     /// Returns the path of the operator's key file. By default, the file is next to node.yaml.
     fn operator_key(&self, flags: &Flags) -> PathBuf {
         let in_variable = || self.value("QUORATE_OPERATOR_KEY").map(PathBuf::from);
-        let beside_config = || self.config().path.with_file_name("operator.key");
+        let (config, _) = self.choose(&CONFIG, None, None, self.config());
+        let beside_config = || config.path.with_file_name("operator.key");
         flags.operator_key.clone().or_else(in_variable).unwrap_or_else(beside_config)
     }
 
     fn state_dir(&self) -> ResolvedPath {
-        self.in_variable("QUORATE_DIR")
-            .or_else(|| self.first_entry("STATE_DIRECTORY"))
+        self.first_entry("STATE_DIRECTORY")
             .or_else(|| self.for_root(SYSTEM_STATE_DIR))
             .or_else(|| self.in_base("XDG_STATE_HOME", "quorate"))
             .or_else(|| self.in_base("HOME", ".local/state/quorate"))
@@ -190,8 +258,8 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
             path: directory.path.join("quorate.sock"),
             ..directory
         };
-        self.in_variable("QUORATE_SOCKET")
-            .or_else(|| self.first_entry("RUNTIME_DIRECTORY").map(socket_in))
+        self.first_entry("RUNTIME_DIRECTORY")
+            .map(socket_in)
             .or_else(|| self.for_root(SYSTEM_SOCKET))
             .or_else(|| self.in_base("XDG_RUNTIME_DIR", "quorate/quorate.sock"))
             .unwrap_or_else(|| {

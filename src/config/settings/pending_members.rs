@@ -117,15 +117,19 @@ impl Invite {
 pub fn parse_names(text: &str) -> Result<Vec<NodeId>, String> {
     let mut names = Vec::new();
     for word in text.split(',').map(str::trim) {
-        let name = NodeId::new(word).ok_or_else(|| {
-            let rule = "1 to 64 characters of A-Z a-z 0-9 . _ -";
-            format!("`{}` is not a valid node name: {rule}", word.escape_debug())
-        })?;
+        let name = parse_name(word)?;
         if !names.contains(&name) {
             names.push(name);
         }
     }
     Ok(names)
+}
+
+pub(super) fn parse_name(word: &str) -> Result<NodeId, String> {
+    NodeId::new(word).ok_or_else(|| {
+        let rule = "1 to 64 characters of A-Z a-z 0-9 . _ -";
+        format!("`{}` is not a valid node name: {rule}", word.escape_debug())
+    })
 }
 
 /// An observer that waits for promotion.

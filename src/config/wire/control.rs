@@ -155,6 +155,9 @@ pub enum Request {
     /// Asks whether this node is the active master. Answered by `Response::Acting`. Releases up to
     /// 0.10 reject this request.
     Acting {},
+    /// Asks which files the daemon uses. Answered by `Response::Files`. Releases up to 1.0 reject
+    /// this request.
+    Files {},
     /// Reports that all processes which the client ran in `term` have ended. Valid only after
     /// `Hold`, and not answered.
     Gone {
@@ -169,6 +172,13 @@ pub enum Request {
 pub enum Response {
     /// The response to `Request::Status`.
     Status(Box<StatusReport>),
+    /// The response to every request while the node waits for the other nodes of `--peers`.
+    Gathering {
+        /// Which nodes are awaited, and why.
+        message: String,
+    },
+    /// The response to `Request::Files`: the absolute paths of node.yaml and the state directory.
+    Files { config: String, state_dir: String },
     /// The response to `Request::Acting`.
     Acting {
         /// How long this node remains the active master if its lease is not renewed, in

@@ -53,6 +53,10 @@ pub const SERVICE: &str = "QUORATE_SERVICE";
 /// lease as master.
 pub const STOP: &str = "QUORATE_STOP";
 
+/// The secret with which `quorate serve --peers` founds a cluster. Every program that inherits
+/// quorate's environment is started without this variable.
+pub const SECRET: &str = "QUORATE_SECRET";
+
 /// The names of the variables that hooks get, in display order.
 pub const NAMES: [&str; 17] = [
     EVENT,

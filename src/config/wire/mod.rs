@@ -30,6 +30,7 @@ pub mod services;
 pub mod service_failure;
 pub mod http;
 pub mod join;
+pub mod roll_call;
 pub mod json;
 pub mod pages;
 pub mod monitoring;

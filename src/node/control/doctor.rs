@@ -27,6 +27,8 @@ pub struct DoctorFacts {
     pub listens: String,
     /// Tracks the writes of the node's state to disk.
     pub writing: Arc<WriteInProgress>,
+    /// Whether the daemon serves no HTTP because the default address was in use at its start.
+    pub is_http_taken: bool,
     /// Whether the daemon's hooks are run by a separate supervisor process.
     pub has_guard: bool,
     /// The period in which no daemon ran on this node. It begins at the previous daemon's last

@@ -339,6 +339,12 @@ impl Control {
         answers.iter().try_for_each(|answer| send(stream, answer))
     }
 
+    fn files(&self) -> Option<Response> {
+        let absolute = |path| Some(std::path::absolute(path).ok()?.to_string_lossy().into_owned());
+        let config = absolute(self.config.as_ref()?)?;
+        Some(Response::Files { config, state_dir: absolute(&self.state_dir)? })
+    }
+
     /// Returns the response to a request that needs no access to the client's stream.
     fn answer(&self, request: Request) -> Response {
         match request {
@@ -346,6 +352,7 @@ impl Control {
             Request::Acting {} => {
                 Response::Acting { left_ms: self.driver.remaining_acting_time().map(milliseconds) }
             }
+            Request::Files {} => self.files().unwrap_or_else(|| refusal("its files are unknown")),
             Request::Doctor {} => Response::Doctor(Box::new(self.doctor_report())),
             Request::Key {} => self.key(KeyRotation::report),
             Request::RotateKey {} => self.key(KeyRotation::begin),

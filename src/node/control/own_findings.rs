@@ -17,6 +17,7 @@ use log::Level;
 use quorate_config::assessment;
 use quorate_config::settings::extension;
 use quorate_config::settings::hooks::HookName;
+use quorate_config::settings::http::HTTP_DEFAULT;
 use quorate_config::settings::{names, node};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
@@ -103,7 +104,11 @@ impl Control {
             Some(finding.with_detail(&format!(": {why}")))
         });
         let extension_findings = self.extensions.iter().flat_map(|it| it.examine_files());
-        let files = refused.chain(self.broken_settings()).chain(extension_findings).collect();
+        let files = refused
+            .chain(self.broken_settings())
+            .chain(self.taken_http_port())
+            .chain(extension_findings)
+            .collect();
 
         let network = network.ok();
         let next_hops = self.next_hops();
@@ -131,6 +136,19 @@ impl Control {
         let advice = format!("correct that file; quorate doctor on {node} shows the line");
         let finding = Finding::risk(Code::NotReloaded, message, advice);
         Some(finding.with_detail(": node.yaml has a mistake").about("node"))
+    }
+
+    /// Returns a notice if this node did not get the default HTTP address. A client that asks
+    /// `/leader` there may get the answer of another node.
+    fn taken_http_port(&self) -> Option<Finding> {
+        if !self.doctor_facts.is_http_taken {
+            return None;
+        }
+
+        let node = self.driver.name();
+        let message = format!("{node} serves no HTTP: another node or program has {HTTP_DEFAULT}");
+        let advice = format!("write another address, or off, as `http` in node.yaml of {node}");
+        Some(Finding::new(Weight::Notice, Code::HttpPortTaken, message, advice))
     }
 
     /// For each other voter that is not on the local network, returns the Ethernet address of the

@@ -67,6 +67,7 @@ pub fn needed(
         // which is tied to the clocks and processes of this machine. `SetPosition` reports how
         // recent this node's data is, which a remote client cannot know.
         Request::Hold { .. }
+        | Request::Files {}
         | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Reload }
         | Request::Service {
             request: ServiceRequest::Choose(_) | ServiceRequest::Stopped { .. },

@@ -230,14 +230,14 @@ fn cannot_make(path: &Path, error: &io::Error) -> Failure {
     Failure::of_system(Exit::CannotCreate, &what, error)
 }
 
-fn check_length(path: &Path) -> Result<(), Failure> {
+pub(crate) fn check_length(path: &Path) -> Result<(), Failure> {
     if path.as_os_str().len() <= PATH_BYTES_MAX {
         return Ok(());
     }
 
     let message = format!(
         "the control socket's path {} is longer than {PATH_BYTES_MAX} bytes: choose a shorter one \
-         with --socket",
+         with --socket or --home",
         path.display()
     );
     Err(Failure::new(Exit::Config, message))

@@ -387,6 +387,11 @@ impl HttpListeners {
         Self { http, agent }
     }
 
+    /// Returns whether the default HTTP address was wanted, but is in use.
+    pub(super) fn is_default_taken(&self, settings: &NodeSettings) -> bool {
+        settings.http.listen == HttpListen::Usual && self.http.is_none()
+    }
+
     /// Starts a thread for each listener, and starts the listeners of the extensions. `state_dir`
     /// is the directory that contains the event history.
     pub(super) fn start(

@@ -24,6 +24,8 @@ use crate::events::DaemonEvent;
 use crate::membership::admission::{self, Admission};
 use crate::membership::propose::{self, EditFailure};
 use crate::network::join_handler::{JoinAttempt, JoinHandler, JoinRefusal};
+use crate::network::roll_call::{self, Respondent, Roll};
+use crate::network::session::Session;
 
 /// The maximum number of join requests that are processed at the same time.
 const UNDER_WAY_MAX: usize = 4;
@@ -40,12 +42,14 @@ pub(crate) struct JoinService {
     under_way: AtomicUsize,
     /// The recent failed attempts, for rate limiting.
     failures: Failures,
+    /// The list and the secret with which this node was started, if it has both.
+    roll: Option<Roll>,
 }
 
 impl JoinService {
     /// Creates a service that proposes its edits through `driver`.
-    pub(crate) fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, under_way: AtomicUsize::new(0), failures: Failures::default() }
+    pub(crate) fn new(driver: Arc<Driver>, roll: Option<Roll>) -> Self {
+        Self { driver, under_way: AtomicUsize::new(0), failures: Failures::default(), roll }
     }
 
     /// Decides whether the node may join now. If its invitation is not valid, but an edit of
@@ -173,6 +177,17 @@ impl JoinHandler for JoinService {
         ));
 
         Ok(JoinAnswer::Welcome(document))
+    }
+
+    fn answer_roll_call(&self, session: Session, deadline: Deadline) -> Result<(), String> {
+        let Some(roll) = &self.roll else {
+            return roll_call::answer(session, &Respondent::MemberWithoutSecret, deadline);
+        };
+
+        let document = self.driver.committed();
+        let token_for = &|node: &NodeId| admission::founding_token(&document, roll, node);
+        let respondent = Respondent::Member { roll, cluster: &document.config.name, token_for };
+        roll_call::answer(session, &respondent, deadline)
     }
 }
 

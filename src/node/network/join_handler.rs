@@ -73,6 +73,10 @@ pub(crate) trait JoinHandler: Send + Sync {
 
     /// Adds the client to the cluster. Blocks until the edit of cluster.yaml is committed.
     fn admit(&self, attempt: &JoinAttempt) -> Result<JoinAnswer, JoinRefusal>;
+
+    /// Answers a node that has this node in its `--peers`, and may need its join token. On failure,
+    /// returns a message for the log.
+    fn answer_roll_call(&self, session: Session, deadline: Deadline) -> Result<(), String>;
 }
 
 /// Serves one join request. On failure, returns a message for the log.

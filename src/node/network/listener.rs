@@ -230,6 +230,9 @@ fn handshake(
     // election messages.
     if session.is_for_joining() {
         join_handler::receive(shared, session, &certificate, source, deadline, slot)
+    } else if session.is_for_roll_call() {
+        let handler = shared.join_handler.get().ok_or("roll call: this node is still starting")?;
+        handler.answer_roll_call(session, deadline)
     } else if session.is_peer_link() {
         let outcome = peer_link::receive(shared, session, &certificate, deadline, slot);
         if let Err(why) = outcome {

@@ -55,6 +55,7 @@ pub(crate) mod peer_info;
 mod reader;
 mod recent_documents;
 pub(crate) mod recovery_watch;
+pub(crate) mod roll_call;
 mod sending;
 pub mod session;
 pub mod socket;

@@ -5,7 +5,7 @@
 //!
 //! - `member`: *hellos*, in which two members describe themselves, and then election messages;
 //! - `patches`: the transfer of cluster.yaml between members, as a patch;
-//! - `requests`: join requests, cluster queries, and monitoring requests;
+//! - `requests`: join requests, roll calls, cluster queries, and monitoring requests;
 //! - `remote_operator`: remote administration.
 //!
 //! Data passes through three layers: the socket, rustls, and `Frames`. The methods that move it

@@ -30,13 +30,15 @@ use quorate_config::wire::codec::quoted;
 use quorate_config::wire::join;
 use quorate_config::wire::operator;
 use quorate_config::wire::peer_link;
+use quorate_config::wire::roll_call;
 use quorate_config::wire::token::Seed;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
 
 /// The ALPN protocols that clients may use without being members. TLS accepts any key for these,
 /// and the handler of each protocol authorizes the client itself.
-const OPEN_PROTOCOLS: [&[u8]; 3] = [join::PROTOCOL, cluster_query::PROTOCOL, operator::PROTOCOL];
+const OPEN_PROTOCOLS: [&[u8]; 4] =
+    [join::PROTOCOL, roll_call::PROTOCOL, cluster_query::PROTOCOL, operator::PROTOCOL];
 
 /// The keys that this node trusts, each with the name of its node. The set follows cluster.yaml.
 /// When a key is removed, the network closes the sessions that use it.
@@ -219,6 +221,14 @@ pub(crate) fn calling_any_key(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
     client_config(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Any))
 }
 
+/// Returns the client configuration for a roll call, in which the server proves a secret instead of
+/// a known key.
+pub(crate) fn calling_roll(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
+    let mut config = calling_any_key(keys)?;
+    Arc::make_mut(&mut config).alpn_protocols = vec![roll_call::PROTOCOL.to_vec()];
+    Ok(config)
+}
+
 fn client_config(keys: &Keys, verifier: PinVerifier) -> Result<Arc<ClientConfig>, Error> {
     let provider = Arc::clone(&verifier.provider);
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -247,7 +257,7 @@ pub(crate) struct Listening {
     members: Arc<ServerConfig>,
     /// For monitoring sessions. Requires a key that cluster.yaml lists.
     monitors: Arc<ServerConfig>,
-    /// For join requests, cluster queries and remote operators. Accepts any key.
+    /// For join requests, roll calls, cluster queries and remote operators. Accepts any key.
     newcomers: Arc<ServerConfig>,
 }
 

@@ -49,7 +49,8 @@ use crate::network::{Network, NetworkError, NetworkOptions};
 use crate::peer_requests::PeerRequests;
 use crate::sd_notify::ServiceManager;
 use crate::services::Services;
-use crate::setup::first_start::StateOrigin;
+use crate::setup::first_start::{self, StateOrigin};
+use crate::setup::serve_flags::ServeFlags;
 use crate::setup::{identity, load_state, used_terms};
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::{DiskRole, StateFile, StateWriter};
@@ -74,7 +75,7 @@ pub(super) struct Startup {
 /// verified, and no client is answered before the node is running. The caller starts the election
 /// loop last.
 pub(super) fn start(
-    ServeOptions { paths, extensions }: &ServeOptions,
+    ServeOptions { paths, flags, extensions }: &ServeOptions,
     settings: &NodeSettings,
     keys: Keys,
     store: StateFile,
@@ -111,7 +112,7 @@ pub(super) fn start(
         members,
         parse_config,
     };
-    let network = start_network(options, &driver, &store)?;
+    let network = start_network(options, flags, &driver, &store)?;
 
     // Bind the local sockets, and create the components that answer requests.
     let socket = Arc::new(ControlSocket::bind(&paths.socket.path)?);
@@ -143,6 +144,7 @@ pub(super) fn start(
         DoctorFacts {
             listens: network.listens().to_owned(),
             writing: Arc::clone(store.writing()),
+            is_http_taken: listeners.is_default_taken(settings),
             has_guard: settings.hooks.is_some(),
             downtime: store.downtime(),
         },
@@ -236,9 +238,11 @@ fn start_document_store(directory: &StateDir, driver: &Arc<Driver>) -> Result<()
 
 fn start_network(
     options: NetworkOptions,
+    flags: &ServeFlags,
     driver: &Arc<Driver>,
     store: &StateFile,
 ) -> Result<Arc<Network>, Failure> {
+    let roll = first_start::roll_of_member(flags, driver.name(), &store.last().committed);
     let delivery = Arc::clone(driver) as Arc<dyn InputSink>;
     // Record the daemon's start before the network can report any event. In the event history,
     // everything before that record is attributed to the daemon's previous run.
@@ -258,7 +262,7 @@ fn start_network(
         })?;
 
     driver.connect(Arc::clone(&network));
-    network.set_join_handler(Arc::new(JoinService::new(Arc::clone(driver))));
+    network.set_join_handler(Arc::new(JoinService::new(Arc::clone(driver), roll)));
     Ok(network)
 }
 

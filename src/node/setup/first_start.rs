@@ -1,24 +1,25 @@
 //! Handles the first start of `quorate serve`. A node that has no state file creates or joins a
-//! cluster, as specified by environment variables. On later starts, the variables are only checked
-//! against the state.
+//! cluster, as its flags or their environment variables specify. On later starts, the flags are
+//! only checked against the state.
 //!
-//! The variables usually stay set. If the node that created the cluster loses its state, they would
+//! The flags usually stay set. If the node that created the cluster loses its state, they would
 //! tell it to create a second cluster. To prevent that, a node that has a join token always joins,
 //! even if it is told to create the cluster.
 
-use std::env;
 use std::fs;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded, select};
-use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::address::{Address, with_default_port};
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::http::HttpListen;
+use quorate_config::settings::node::{self, NodeSettings, PORT_DEFAULT};
 use quorate_config::settings::paths::Paths;
+use quorate_config::settings::peer_list::PeerList;
 use quorate_config::settings::pending_members::parse_names;
-use quorate_config::wire::environment::CLUSTER;
 use quorate_config::wire::token::TokenFrom;
-use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::durable::Document;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
@@ -26,58 +27,54 @@ use quorate_system::signals::Signal;
 use quorate_system::thread::spawn;
 
 use crate::events::logger;
-use crate::setup::founder;
+use crate::network::roll_call::Roll;
+use crate::setup::founder::{self, Invited};
+use crate::setup::gathering;
 use crate::setup::init::{self, InitOptions, InitPlan};
 use crate::setup::join::{self, JoinOptions};
+use crate::setup::serve_flags::ServeFlags;
 use crate::storage::config_files;
 use crate::storage::state_file::STATE_FILE;
 
-const NAME: &str = "QUORATE_NAME";
-const ADVERTISE: &str = "QUORATE_ADVERTISE";
-const FOUNDER: &str = "QUORATE_FOUNDER";
-const INVITE: &str = "QUORATE_INVITE";
-const JOIN: &str = "QUORATE_JOIN";
-const JOIN_FILE: &str = "QUORATE_JOIN_FILE";
-/// Further environment variables, each with the key in node.yaml that it sets.
-const KEYS: [(&str, &str); 3] =
-    [("QUORATE_LISTEN", "listen"), ("QUORATE_HTTP", "http"), ("QUORATE_MAY_MOVE", "may_move")];
+/// The flags that only set a key in node.yaml, each with that key.
+const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
+/// The name of a cluster that is founded from `--peers` without `--cluster`.
+const CLUSTER_DEFAULT: &str = "quorate";
 
 /// Where the daemon's state file came from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StateOrigin {
     /// The state existed when the daemon started.
     Disk,
-    /// This process created the state from environment variables.
-    Environment,
+    /// This process created the state from its flags.
+    FirstStart,
 }
 
-/// Creates the node's state if none exists and the environment specifies how. A joining node waits
-/// indefinitely for its token and for the cluster. Returns `Break` if a signal ends that wait.
+/// Creates the node's state if none exists and the flags specify how. The node waits indefinitely
+/// for its token, its peers and the cluster. Returns `Break` if a signal ends that wait.
 pub(crate) fn ensure_state(
     paths: &Paths,
+    flags: &ServeFlags,
     signals: &Receiver<Signal>,
 ) -> Result<ControlFlow<(), StateOrigin>, Failure> {
-    let is_requested = variable(CLUSTER).is_some() || token().is_some();
-    let directory = &paths.state_dir.path;
-    let lookup_failure = |error| {
-        let what = format!("cannot look for a state in {}", directory.display());
-        Failure::of_system(Exit::InputOutput, &what, &error)
-    };
-    if !is_requested || fs::exists(directory.join(STATE_FILE)).map_err(lookup_failure)? {
+    let ways = ["cluster", "peers", "join", "join-file"];
+    let is_requested = ways.iter().any(|flag| flags.value(flag).is_some());
+    if !is_requested || has_state(paths)? {
         return Ok(ControlFlow::Continue(StateOrigin::Disk));
     }
 
     // Create the state in another thread, so that this thread can react to signals.
     let paths = paths.clone();
+    let flags = flags.clone();
     let (sender, done) = bounded(1);
     // A send error is ignored: the receiver is dropped only if the process is about to exit.
-    spawn("first-start", move || sender.send(create_state(paths)).ok()).map_err(Failure::from)?;
+    spawn("first-start", move || sender.send(create_state(paths, &flags)).ok())
+        .map_err(Failure::from)?;
 
     loop {
         select! {
             recv(done) -> outcome => {
-                outcome.expect("the thread sends its outcome")?;
-                return Ok(ControlFlow::Continue(StateOrigin::Environment));
+                return outcome.expect("the thread sends its outcome").map(ControlFlow::Continue);
             }
             recv(signals) -> signal => if matches!(signal, Ok(Signal::Leave(_))) {
                 return Ok(ControlFlow::Break(()));
@@ -86,43 +83,71 @@ pub(crate) fn ensure_state(
     }
 }
 
-/// Logs a warning for each environment variable that contradicts node.yaml or the stored state.
-pub(crate) fn log_differences(settings: &NodeSettings, config: &ClusterConfig) {
-    for (name, key) in [(NAME, "id"), (ADVERTISE, "advertise")].into_iter().chain(KEYS) {
-        let Some(value) = variable(name) else { continue };
-        // A variable contradicts node.yaml if applying it would change the settings.
+pub(super) fn has_state(paths: &Paths) -> Result<bool, Failure> {
+    let directory = &paths.state_dir.path;
+    fs::exists(directory.join(STATE_FILE)).map_err(|error| {
+        let what = format!("cannot look for a state in {}", directory.display());
+        Failure::of_system(Exit::InputOutput, &what, &error)
+    })
+}
+
+/// Returns what the member `node` needs to answer the roll calls of nodes that have not joined yet.
+/// A member also starts without that, so problems are only logged.
+pub(crate) fn roll_of_member(
+    flags: &ServeFlags,
+    node: &NodeId,
+    document: &Document,
+) -> Option<Roll> {
+    let peers =
+        flags.peers().inspect_err(|why| log::warn!("{why}; the list is ignored")).ok()??;
+
+    let invites = &ClusterDocument::of(document).pending.invites;
+    let is_invited = |name: &NodeId| invites.iter().any(|it| it.name.as_ref() == Some(name));
+    if !peers.describes(&document.config, is_invited) {
+        log::warn!(
+            "{} differs from cluster.yaml, and is ignored: to change the nodes, use `quorate \
+             invite`, `quorate node remove` or `quorate node set`",
+            flags.name("peers")
+        );
+    }
+
+    match flags.secret() {
+        Ok(secret) => Some(Roll { node: node.clone(), peers, secret }),
+        Err(why) => {
+            // The secret may be deleted once all nodes have joined.
+            if let Some(peer) = peers.without(node).find(|peer| is_invited(&peer.name)) {
+                log::warn!("{} cannot get its invitation from this node: {why}", peer.name);
+            }
+            None
+        }
+    }
+}
+
+/// Logs a warning for each flag that contradicts node.yaml or the stored state.
+pub(crate) fn log_differences(flags: &ServeFlags, settings: &NodeSettings, document: &Document) {
+    for (flag, key) in [("name", "id"), ("advertise", "advertise")].into_iter().chain(KEYS) {
+        let Some(value) = flags.value(flag) else { continue };
+        // A flag contradicts node.yaml if applying it would change the settings.
+        let name = flags.name(flag);
         let mut wanted = settings.clone();
-        if node::set(&mut wanted, key, &value, name).is_err() || wanted != *settings {
+        if node::set(&mut wanted, key, &value, &name).is_err() || wanted != *settings {
             log::warn!("{name}={value:?} is ignored: to change `{key}`, edit node.yaml");
         }
     }
 
+    let config = &document.config;
     let cluster_name = &config.name;
-    if let Some(name) = variable(CLUSTER).filter(|name| *name != **cluster_name) {
-        log::warn!("{CLUSTER}={name:?} is ignored: this node belongs to cluster {cluster_name}");
+    if let Some(value) = flags.value("cluster").filter(|value| *value != **cluster_name) {
+        let name = flags.name("cluster");
+        log::warn!("{name}={value:?} is ignored: this node belongs to cluster {cluster_name}");
     }
 
     // An unreadable token is not an error, because its file may have been deleted after the node
     // joined.
-    let token = token().and_then(|from| join::read_token(&from).ok());
+    let token = flags.token().and_then(|from| join::read_token(&from).ok());
     if token.is_some_and(|token| token.cluster != config.cluster) {
         log::warn!("the token is ignored: it is for another cluster than {cluster_name}");
     }
-}
-
-/// Returns the trimmed value of an environment variable. An empty variable counts as unset.
-fn variable(name: &str) -> Option<String> {
-    let value = env::var_os(name)?.to_string_lossy().trim().to_owned();
-    Some(value).filter(|value| !value.is_empty())
-}
-
-fn token_file() -> Option<PathBuf> {
-    variable(JOIN_FILE).map(PathBuf::from)
-}
-
-/// Returns where the join token comes from, if the environment names a source.
-fn token() -> Option<TokenFrom> {
-    variable(JOIN).map(TokenFrom::Word).or_else(|| token_file().map(TokenFrom::File))
 }
 
 /// Returns whether the token is expected in a file that is still missing or empty.
@@ -140,11 +165,23 @@ fn lacks_token(token: Option<&TokenFrom>) -> Result<bool, Failure> {
     }
 }
 
-/// Applies the environment variables in `KEYS` to `settings`.
-fn adjust(settings: &mut NodeSettings) -> Result<(), Failure> {
-    for (name, key) in KEYS {
-        if let Some(value) = variable(name) {
-            node::set(settings, key, &value, name).map_err(invalid)?;
+/// Applies the flags to the settings of a new node.yaml. The node's entry in `--peers` supplies the
+/// defaults.
+fn adjust(flags: &ServeFlags, settings: &mut NodeSettings) -> Result<(), Failure> {
+    if let Some(peers) = flags.peers()?
+        && let Some(own) = peers.find(&settings.id)
+        && *settings.advertise.get_or_insert_with(|| own.address.clone()) == own.address
+    {
+        settings.listen = own.listen_address();
+        // Several nodes share this machine, so the default port would answer for any one of them.
+        if own.is_loopback() {
+            settings.http.listen = HttpListen::Off;
+        }
+    }
+
+    for (flag, key) in KEYS {
+        if let Some(value) = flags.value(flag) {
+            node::set(settings, key, &value, &flags.name(flag)).map_err(invalid)?;
         }
     }
     Ok(())
@@ -154,19 +191,23 @@ fn invalid(why: impl ToString) -> Failure {
     Failure::new(Exit::Config, why.to_string())
 }
 
-/// Creates a cluster or joins one, depending on the environment variables.
-fn create_state(paths: Paths) -> Result<(), Failure> {
-    let name = variable(NAME);
-    let advertise = variable(ADVERTISE);
-    let token = token();
+/// Creates a cluster or joins one, depending on the flags.
+fn create_state(paths: Paths, flags: &ServeFlags) -> Result<StateOrigin, Failure> {
+    let name = flags.value("name");
+    let advertise = flags.value("advertise").map(|it| with_default_port(&it, PORT_DEFAULT));
+    let token = flags.token();
     let options = InitOptions { paths, name, advertise, cluster: None, from: None };
+    let plan = || init::adjusted_plan(&options, &|settings| adjust(flags, settings));
 
     // A node considers creating the cluster only if it has no token to join with.
-    if let Some(cluster) = variable(CLUSTER)
+    if let Some(peers) = flags.peers()?
         && lacks_token(token.as_ref())?
     {
-        let plan = init::adjusted_plan(&options, &adjust)?;
-        match variable(FOUNDER) {
+        return gather(&options.paths, plan()?, peers, flags);
+    }
+    if flags.value("cluster").is_some() && lacks_token(token.as_ref())? {
+        let plan = plan()?;
+        match flags.value("founder") {
             // Another node creates the cluster, so this node joins below.
             Some(founder) if founder != plan.settings.id.as_str() => {}
             // A token file is configured but has no token yet, and no node is named as the founder.
@@ -174,37 +215,86 @@ fn create_state(paths: Paths) -> Result<(), Failure> {
             // a cluster of its own, so fail instead.
             None if token.is_some() => {
                 return Err(invalid(format!(
-                    "{CLUSTER} and {JOIN_FILE} are both set, and there is no token yet: name the \
-                     one node that creates the cluster in {FOUNDER}"
+                    "{} and {} are both set, and there is no token yet: name the one node that \
+                     creates the cluster in QUORATE_FOUNDER or --founder",
+                    flags.name("cluster"),
+                    flags.name("join-file")
                 )));
             }
-            Some(_) | None => return found(&options.paths, plan, &cluster),
+            Some(_) | None => return found(&options.paths, plan, flags),
         }
     }
 
     let token = token.ok_or_else(|| {
-        invalid(format!("{FOUNDER} names another node: set {JOIN_FILE} or {JOIN} for this one"))
+        let founder = flags.name("founder");
+        invalid(format!(
+            "{founder} names another node: set QUORATE_JOIN_FILE or QUORATE_JOIN for this one"
+        ))
     })?;
     let InitOptions { paths, name, advertise, .. } = options;
-    join(&JoinOptions { paths, token, name, at: None, advertise, timeout: Duration::ZERO })
+    join(&JoinOptions { paths, token, name, at: None, advertise, timeout: Duration::ZERO }, flags)
+}
+
+/// Checks the other flags against `peers`, and founds the cluster together with those nodes.
+fn gather(
+    paths: &Paths,
+    mut plan: InitPlan,
+    peers: PeerList,
+    flags: &ServeFlags,
+) -> Result<StateOrigin, Failure> {
+    if let Some(flag) = ["founder", "invite"].into_iter().find(|it| flags.value(it).is_some()) {
+        let why = format!("its first node invites the others: leave out {}", flags.name(flag));
+        return Err(flags.invalid("peers", &why));
+    }
+
+    let node = plan.settings.id.clone();
+    let Some(own) = peers.find(&node) else {
+        let why = format!(
+            "this node, {node}, is not listed. Give every node the same list of all nodes, and its \
+             own name with --name"
+        );
+        return Err(flags.invalid("peers", &why));
+    };
+
+    // An existing node.yaml need not repeat the address, but is never changed to match it.
+    let listen = &plan.settings.listen;
+    let port = |address| Address::parse(address).map(|it| it.port);
+    if plan.settings.advertise.is_none() && port(listen) != port(&own.address) {
+        let why = format!(
+            "{node} is listed at {}, but listens on {listen}: set `listen` in {}",
+            own.address,
+            paths.config.path.display()
+        );
+        return Err(flags.invalid("peers", &why));
+    }
+    let advertised = plan.settings.advertise.get_or_insert_with(|| own.address.clone());
+    if *advertised != own.address {
+        let why = format!(
+            "{node} is listed at {}, but --advertise or node.yaml has {advertised}: correct one",
+            own.address
+        );
+        return Err(flags.invalid("peers", &why));
+    }
+    plan.address = Ok(own.address.clone());
+
+    let roll = Roll { node, peers, secret: flags.secret()? };
+    gathering::gather(paths, plan, &roll, &cluster_name(flags)?)
 }
 
 /// Joins the cluster, and retries for as long as the token is missing or the failure is temporary.
-fn join(options: &JoinOptions) -> Result<(), Failure> {
+fn join(options: &JoinOptions, flags: &ServeFlags) -> Result<StateOrigin, Failure> {
     let mut last_logged = String::new();
     loop {
         let why = match &options.token {
             TokenFrom::File(file) if is_awaited(&options.token)? => {
                 format!("there is no token in {} yet", file.display())
             }
-            TokenFrom::File(_) | TokenFrom::Word(_) => match join::join_cluster(options, &adjust) {
-                Ok(_) => return Ok(()),
-                Err(Failure { exit: Exit::Unreachable | Exit::TryAgain, message }) => message,
-                // The cluster has rejected this node for good. Return the error through `invalid`,
-                // whose exit code tells the service manager not to restart the daemon.
-                Err(Failure { exit: Exit::No, message }) => return Err(invalid(message)),
-                Err(failure) => return Err(failure),
-            },
+            TokenFrom::File(_) | TokenFrom::Word(_) => {
+                match join::join_cluster(options, &|settings| adjust(flags, settings)) {
+                    Ok(_) => return Ok(StateOrigin::FirstStart),
+                    Err(failure) => retry_reason(failure)?,
+                }
+            }
         };
 
         if why != last_logged {
@@ -215,23 +305,42 @@ fn join(options: &JoinOptions) -> Result<(), Failure> {
     }
 }
 
-/// Creates the cluster `name` with this node as its first member.
-fn found(paths: &Paths, mut plan: InitPlan, name: &str) -> Result<(), Failure> {
-    init::check_name(name, "cluster", "choose another in QUORATE_CLUSTER")?;
-    let invited = invited(&plan.settings.id)?;
+/// Returns the message of a failed join that is worth repeating. Any other failure is an error.
+pub(super) fn retry_reason(failure: Failure) -> Result<String, Failure> {
+    match failure {
+        Failure { exit: Exit::Unreachable | Exit::TryAgain, message } => Ok(message),
+        // The cluster has rejected this node for good. Return the error through `invalid`, whose
+        // exit code tells the service manager not to restart the daemon.
+        Failure { exit: Exit::No, message } => Err(invalid(message)),
+        failure => Err(failure),
+    }
+}
+
+/// Creates the cluster with this node as its first member.
+fn found(paths: &Paths, mut plan: InitPlan, flags: &ServeFlags) -> Result<StateOrigin, Failure> {
+    let name = cluster_name(flags)?;
+    let invited = invited(&plan.settings.id, flags)?;
     if let Some(note) = init::leave_loopback(&mut plan) {
         logger::write_now(&note);
     }
-    founder::found(paths, plan, name, invited)
+    founder::found(paths, plan, &name, invited)?;
+    Ok(StateOrigin::FirstStart)
 }
 
-/// Returns the other nodes that `founder` invites, and the file to which their join token is
-/// written. Returns `None` if no other node is invited.
-fn invited(founder: &NodeId) -> Result<Option<(Vec<NodeId>, PathBuf)>, Failure> {
-    let Some(text) = variable(INVITE) else { return Ok(None) };
-    let mut names = parse_names(&text).map_err(|why| invalid(format!("{INVITE}: {why}")))?;
+fn cluster_name(flags: &ServeFlags) -> Result<String, Failure> {
+    let name = flags.value("cluster").unwrap_or_else(|| CLUSTER_DEFAULT.to_owned());
+    init::check_name(&name, "cluster", &format!("choose another in {}", flags.name("cluster")))?;
+    Ok(name)
+}
+
+/// Returns the other nodes that `founder` invites with `--invite`, if there are any.
+fn invited(founder: &NodeId, flags: &ServeFlags) -> Result<Option<Invited<'static>>, Failure> {
+    let Some(text) = flags.value("invite") else { return Ok(None) };
+    let mut names = parse_names(&text).map_err(|why| flags.invalid("invite", &why))?;
     names.retain(|name| name != founder);
-    let file = token_file()
-        .ok_or_else(|| invalid(format!("{INVITE} needs {JOIN_FILE}, the file for the token")))?;
-    Ok((!names.is_empty()).then_some((names, file)))
+    let file = flags.value("join-file").ok_or_else(|| {
+        let invite = flags.name("invite");
+        invalid(format!("{invite} needs QUORATE_JOIN_FILE or --join-file, the file for the token"))
+    })?;
+    Ok((!names.is_empty()).then_some(Invited::Named { names, file: file.into() }))
 }

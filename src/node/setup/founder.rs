@@ -22,6 +22,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::{atomic_file, clock};
 
 use crate::events::logger;
+use crate::network::roll_call::Roll;
 use crate::setup::identity;
 use crate::setup::init::{self, InitOptions, InitPlan, own_address};
 use crate::setup::recovery::old_states;
@@ -32,6 +33,17 @@ use crate::storage::state_file::STATE_FILE;
 /// The name of the marker file, next to node.yaml, that records that this node has founded a
 /// cluster.
 const MARKER: &str = "founded";
+/// The expiry of the invitations for the nodes of `--peers`. Such a node must be able to join after
+/// an outage of any length, and even if the founder's clock was not set yet.
+const NEVER: &str = "9999-12-31T00:00:00Z";
+
+/// The other nodes that the founder invites.
+pub(super) enum Invited<'a> {
+    /// These nodes read their join token from `file`.
+    Named { names: Vec<NodeId>, file: PathBuf },
+    /// The nodes of `--peers` get their join token in a roll call.
+    Listed(&'a Roll),
+}
 
 /// Creates the cluster `name` so that the daemon can be started next. Succeeds without creating
 /// anything if this node already belongs to that cluster.
@@ -69,13 +81,12 @@ pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> 
     found(paths, plan, name, None)
 }
 
-/// Creates the cluster `name`. `invited` holds the other nodes to invite, and the file to which
-/// their join token is written.
+/// Creates the cluster `name`, with invitations for the nodes in `invited`.
 pub(super) fn found(
     paths: &Paths,
     plan: InitPlan,
     name: &str,
-    invited: Option<(Vec<NodeId>, PathBuf)>,
+    invited: Option<Invited<'_>>,
 ) -> Result<(), Failure> {
     // Fail before anything is written if the node's address could not be determined.
     plan.address.clone()?;
@@ -93,8 +104,8 @@ pub(super) fn found(
     if let Some(text) = &plan.node_yaml {
         config_files::create(&paths.config.path, text)?;
     }
-    if let Some((names, file)) = invited {
-        document = invite(&document, &names, &file)?;
+    if let Some(invited) = invited {
+        document = invite(&document, &invited)?;
     }
 
     // Write the state file. From here on, the cluster exists.
@@ -141,28 +152,39 @@ fn check_unused(directory: &StateDir, marker: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Returns `document` with an invitation for the nodes `names` added, and writes their join token
-/// to `file`.
-fn invite(document: &Document, names: &[NodeId], file: &Path) -> Result<Document, Failure> {
-    let token = Token::new(&document.config, names, identity::random()?);
+/// Returns `document` with an invitation for each node in `invited`.
+fn invite(document: &Document, invited: &Invited<'_>) -> Result<Document, Failure> {
+    let (names, secret, until) = match invited {
+        Invited::Named { names, .. } => {
+            (names.clone(), identity::random()?, clock::wall_seconds(INVITE_TTL))
+        }
+        Invited::Listed(Roll { node, peers, secret }) => {
+            let names = peers.without(node).map(|peer| peer.name.clone()).collect();
+            (names, secret.invitation(document.config.cluster), NEVER.to_owned())
+        }
+    };
+
+    let token = Token::new(&document.config, &names, secret);
     let invite = Invite {
         id: token.invite.to_string(),
         role: MemberRole::Voter,
-        until: clock::wall_seconds(INVITE_TTL),
+        until,
         secret: kept(token.cluster, token.invite, &token.secret),
         name: None,
         address: None,
         is_manual: false,
     };
 
-    let text = yaml_edit::write(&document.body, &invite.additions(names))
+    let text = yaml_edit::write(&document.body, &invite.additions(&names))
         .map_err(|why| Failure::new(Exit::Config, why.to_string()))?;
 
-    let line = format!("{}\n", token.spell());
-    atomic_file::replace(file, line.as_bytes(), atomic_file::SECRET).map_err(|error| {
-        let what = format!("cannot write the token to {}", file.display());
-        Failure::of_system(Exit::CannotCreate, &what, &error)
-    })?;
+    if let Invited::Named { file, .. } = invited {
+        let line = format!("{}\n", token.spell());
+        atomic_file::replace(file, line.as_bytes(), atomic_file::SECRET).map_err(|error| {
+            let what = format!("cannot write the token to {}", file.display());
+            Failure::of_system(Exit::CannotCreate, &what, &error)
+        })?;
+    }
 
     init::founding_document(&text, "cluster.yaml")
 }

@@ -14,11 +14,13 @@ use quorate_config::settings::paths::Paths;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::NodeId;
+use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
 use serde::{Serialize, Serializer};
 
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::socket::resolved;
+use crate::reload::read_settings;
 use crate::setup::identity;
 use crate::setup::load_state;
 use crate::storage::state_dir::StateDir;
@@ -179,6 +181,21 @@ fn has_expected_type(purpose: Purpose, found: &Metadata) -> bool {
 /// Returns the free space of the file system that contains `directory`.
 pub fn space(directory: &Path) -> io::Result<Space> {
     Ok(rustix::fs::statvfs(directory)?.into())
+}
+
+/// Returns the name of the node that the node.yaml at `config` configures.
+pub fn node_name(config: &Path) -> Result<String, Failure> {
+    Ok(read_settings(config)?.id.to_string())
+}
+
+/// Returns the storage id of the state in `directory`.
+pub fn storage_id(directory: &Path) -> Result<String, Failure> {
+    // A directory without a state is not opened, because opening it would make it private.
+    if fs::exists(directory.join(STATE_FILE)).is_ok_and(|exists| !exists) {
+        return Err(Failure::new(Exit::NoInput, format!("{} has no state", directory.display())));
+    }
+    let state = StateFile::read(&StateDir::open_read_only(directory)?, parse_config)?;
+    Ok(state.identity.storage.to_string())
 }
 
 /// Runs the checks that the daemon would make at startup. Use this only if no daemon is running.

@@ -116,23 +116,34 @@ fn join_with_token(
     }
 
     let plan = plan(options, &token, adjust)?;
-    let directory = init::open(&options.paths)?;
+    join_as_planned(&options.paths, &plan, &token, options.timeout)
+}
+
+/// Joins the cluster of `token` with the name and address in `plan`. `timeout` is as in
+/// [`JoinOptions`].
+pub(super) fn join_as_planned(
+    paths: &Paths,
+    plan: &InitPlan,
+    token: &Token,
+    timeout: Duration,
+) -> Result<CommandOutput, Failure> {
+    let directory = init::open(paths)?;
     if let Some(state) = init::state_if_there(&directory)? {
-        return already_member(&directory, &state, &token);
+        return already_member(&directory, &state, token);
     }
 
     let id = plan.settings.id.clone();
     let keys = identity::keys_or_new(&directory, &id)?;
     let storage = init::storage(&directory)?;
-    let client = JoinClient::new(&token, &plan, keys, storage)?;
-    let (document, address) = client.ask_all_members(options.timeout)?;
+    let client = JoinClient::new(token, plan, keys, storage)?;
+    let (document, address) = client.ask_all_members(timeout)?;
     check_admission(&document, &client)?;
 
     // The cluster has admitted this node, so create node.yaml and the state.
     let mut notes = Vec::new();
     if let Some(text) = &plan.node_yaml {
-        let path = &options.paths.config.path;
-        config_files::create(path, &with_address(text, path, &plan, &address)?)?;
+        let path = &paths.config.path;
+        config_files::create(path, &with_address(text, path, plan, &address)?)?;
         notes.push(format!("created {} for node {id}", path.display()));
     }
     notes.extend(next_steps(&document, &client));

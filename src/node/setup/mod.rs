@@ -3,10 +3,12 @@
 
 pub(crate) mod first_start;
 pub mod founder;
+mod gathering;
 pub mod identity;
 pub mod init;
 pub mod inspect;
 pub mod join;
 pub(crate) mod load_state;
 pub mod recovery;
+pub mod serve_flags;
 pub mod used_terms;

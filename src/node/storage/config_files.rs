@@ -4,14 +4,15 @@
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 
 use quorate_config::settings::{self, ReadError};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{Access, OFlags};
+use rustix::io::Errno;
 
 /// Returns the text of the file at `path`, or `None` if the file does not exist.
 pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
@@ -87,21 +88,13 @@ fn cannot_make(path: &Path, error: &io::Error) -> Failure {
     Failure::of_system(Exit::CannotCreate, &format!("cannot make {}", path.display()), error)
 }
 
+/// Creates the file atomically, because a partial file would be mistaken for the administrator's
+/// configuration after a crash.
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
-    let folder = atomic_file::folder_of(path);
-    fs::create_dir_all(folder)?;
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o644).open(path)?;
-    // Set the mode explicitly, because the daemon may run with a strict umask. Users in the control
-    // socket's group must be able to read the file.
-    let readable = file.set_permissions(fs::Permissions::from_mode(0o644));
-    let written = readable.and_then(|()| file.write_all(text.as_bytes()));
-    if let Err(error) = written.and_then(|()| file.sync_all()) {
-        // Remove the partial file, so that it is not mistaken for the administrator's
-        // configuration. An error from the removal is ignored, because the next read of the file
-        // will report the problem.
-        fs::remove_file(path).ok();
-        return Err(error);
+    fs::create_dir_all(atomic_file::folder_of(path))?;
+    if fs::symlink_metadata(path).is_ok() {
+        return Err(Errno::EXIST.into());
     }
-
-    atomic_file::sync(folder)
+    // Users in the control socket's group must be able to read the file.
+    atomic_file::replace(path, text.as_bytes(), 0o644)
 }

@@ -17,6 +17,7 @@ mod observers;
 mod patches;
 mod moved_members;
 mod other_releases;
+mod roll_call;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

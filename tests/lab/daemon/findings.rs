@@ -77,6 +77,24 @@ fn two_voters_on_one_machine_are_detected_despite_different_addresses() {
 }
 
 #[test]
+fn the_second_node_that_wants_the_default_http_port_reports_a_notice() {
+    let Some(network) = Network::of(1) else { return };
+    let prefixes = [network.prefixes(), network.prefixes()].concat();
+    let addresses = ["127.0.0.1:9001", "127.0.0.1:9002"].map(str::to_owned);
+    let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).found();
+    for node in &cluster.nodes {
+        let text = format!("id: {}\nlisten: {}\n", node.name, node.listen);
+        fs::write(node.home.join("node.yaml"), text).unwrap();
+    }
+    cluster.start();
+
+    let finding = cluster.until("a node has no HTTP port", |view| {
+        view["bravo"].as_ref()?.findings.iter().find(|it| it.id.starts_with("http-port")).cloned()
+    });
+    assert_eq!((finding.id.as_str(), finding.needs_action()), ("http-port-taken on bravo", false));
+}
+
+#[test]
 fn a_failed_master_hook_is_still_reported_after_another_node_takes_over() {
     let mut cluster = Cluster::founded(3);
 

@@ -5,6 +5,7 @@ pub(crate) mod doctor;
 pub(crate) mod fence_check;
 pub(crate) mod history;
 pub(crate) mod import_keepalived;
+mod named_files;
 pub(crate) mod node_commands;
 pub(crate) mod revisions;
 pub(crate) mod service_files;

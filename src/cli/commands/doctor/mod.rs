@@ -24,7 +24,7 @@ use quorate_node::runner::trial;
 use quorate_node::setup::inspect;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
-use quorate_system::failure::Exit;
+use quorate_system::failure::{Exit, Failure};
 use quorate_system::volatility::{self, Backing};
 use quorate_system::{installation, procfs, trusted_path};
 use serde::Serialize;
@@ -102,7 +102,7 @@ fn doctor(args: &mut Args) -> Parsed {
         let facts = if paths.socket.remote.is_some() {
             gather_remotely(&paths.socket)?
         } else {
-            gather(paths)
+            gather(paths)?
         };
         let diagnosis = Diagnosis::of(&facts);
 
@@ -151,18 +151,20 @@ fn gather_remotely(socket: &ResolvedPath) -> Result<Facts, ClientError> {
 }
 
 /// Collects the facts about the local node from its daemon, its files and the system.
-fn gather(paths: &Paths) -> Facts {
+fn gather(paths: &Paths) -> Result<Facts, Failure> {
     let settings = read_settings(&paths.config.path);
     let refused_programs = settings.as_ref().map(refused_programs).unwrap_or_default();
 
     let daemon = match ask_daemon(&paths.socket) {
         Ok(report) => Daemon::Up(report),
-        Err(error @ ClientError::NotRunning(_)) => {
+        Err(error @ (ClientError::NotRunning(_) | ClientError::OtherNode(_))) => {
             let listen = settings.as_ref().map_or(LISTEN_DEFAULT, |settings| &settings.listen);
             let may_move = settings.as_ref().is_ok_and(|settings| settings.may_move);
             let start = inspect::start(paths, listen, may_move);
             Daemon::Down(error.to_string(), Box::new(start))
         }
+        // The node has no files to examine yet.
+        Err(ClientError::Gathering(reason)) => return Err(Failure::new(Exit::No, reason)),
         Err(error) => Daemon::Unexpected(error.to_string()),
     };
 
@@ -175,14 +177,14 @@ fn gather(paths: &Paths) -> Facts {
     machine.extend(volatile_state(&paths.state_dir.path));
     machine.extend(trial::health_findings(&service::directory(&paths.config.path)));
 
-    Facts {
+    Ok(Facts {
         machine,
         daemon,
         files: inspect::files(paths),
         settings,
         refused_programs,
         space: inspect::space(&paths.state_dir.path).map_err(|error| error.to_string()),
-    }
+    })
 }
 
 /// Returns a finding if the state directory may not survive a reboot.

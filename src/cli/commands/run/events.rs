@@ -149,6 +149,7 @@ fn receive_from_daemon(client: &mut Client) -> RunEvent {
     let received = client.set_read_timeout(Some(ANSWER_WITHIN)).and_then(|()| client.receive());
     match received {
         Ok(response) => RunEvent::Daemon(response),
+        Err(ClientError::Gathering(message)) => RunEvent::Daemon(Response::Gathering { message }),
         Err(ClientError::Refused(message) | ClientError::Busy(message)) => {
             RunEvent::Refused(message)
         }

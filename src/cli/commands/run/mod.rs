@@ -355,7 +355,12 @@ impl<'a> RunClient<'a> {
                         return Err(Next::Reconnect);
                     }
                 }
-                RunEvent::Refused(message) => {
+                RunEvent::Daemon(Response::Gathering { .. }) if self.should_restart() => {
+                    self.print_waiting();
+                    self.pause(TRY_AGAIN, deadline).map_err(Next::Exit)?;
+                    return Err(Next::Reconnect);
+                }
+                RunEvent::Refused(message) | RunEvent::Daemon(Response::Gathering { message }) => {
                     return Err(Next::Exit(report_error(&message, Exit::TryAgain.code())));
                 }
                 RunEvent::DaemonGone => return Err(Next::Reconnect),
@@ -452,6 +457,7 @@ fn may_be_temporary(error: &ClientError) -> bool {
             | ClientError::TimedOut(_)
             | ClientError::Disconnected(..)
             | ClientError::Busy(_)
+            | ClientError::Gathering(_)
     )
 }
 

@@ -79,6 +79,21 @@ fn flags_override_environment_variables() {
 }
 
 #[test]
+fn the_home_directory_holds_each_path_that_is_not_named_by_itself() {
+    let paths =
+        resolve(&[("QUORATE_HOME", "/h"), ("QUORATE_DIR", "/q"), ("RUNTIME_DIRECTORY", "/r")], 0);
+    assert_resolved(&paths.config, "/h/node.yaml", "$QUORATE_HOME");
+    assert_resolved(&paths.state_dir, "/q", "$QUORATE_DIR");
+    assert_resolved(&paths.socket, "/h/quorate.sock", "$QUORATE_HOME");
+
+    let flags = Flags { home: Some("/h".into()), config: Some("/f".into()), ..Flags::default() };
+    let paths = Paths::resolve(&flags, |_| Some("/environment".into()), 0);
+    assert_resolved(&paths.config, "/f", "--config");
+    assert_resolved(&paths.state_dir, "/h/state", "--home");
+    assert_resolved(&paths.socket, "/h/quorate.sock", "--home");
+}
+
+#[test]
 fn empty_variables_and_relative_xdg_variables_are_ignored() {
     let empty = ["QUORATE_CONFIG", "QUORATE_DIR", "QUORATE_SOCKET", "RUNTIME_DIRECTORY", "HOME"];
     let variables: Vec<_> = empty.iter().map(|name| (*name, "")).collect();

@@ -722,6 +722,10 @@ codes! {
         SharedMachine = "shared-machine":
             "Several voters run on one machine, and are lost together.",
             "Move one of them to another machine: see two-machines.md.";
+        HttpPortTaken = "http-port-taken":
+            "The default HTTP address was in use when the node started. Answers from that address \
+             are not this node's.",
+            "Write another address, or off, as `http` in node.yaml, and restart the daemon.";
         VoteRelayed = "vote-relayed":
             "One voter reaches another only through the machine of a third, and loses both \
              when that machine fails.",

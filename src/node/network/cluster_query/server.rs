@@ -38,7 +38,7 @@ pub(crate) fn receive(
     deadline: Deadline,
 ) -> Result<(), SessionError> {
     let pin = pin_of(certificate).map_err(SessionError::Tls)?;
-    let query = session.receive_cluster_query(deadline)?;
+    let query = session.receive_query::<ClusterQuery>(deadline)?;
     let number = session.number()?;
 
     // Check whether the caller knows this node's storage id, which proves that the caller has our
@@ -71,7 +71,7 @@ pub(crate) fn receive(
         ClusterAnswer::Other
     };
 
-    let sent = session.answer_cluster_query(&answer, deadline);
+    let sent = session.answer_query(&answer, deadline);
     session.send_close_notify();
 
     // The caller's cluster.yaml lists this node, but ours does not list the caller. Two separate

@@ -1,5 +1,5 @@
-//! The protocols in which the client sends a request and the server answers: join requests, cluster
-//! queries, and monitoring requests between nodes.
+//! The protocols in which the client sends a request and the server answers: join requests, roll
+//! calls, cluster queries, and monitoring requests between nodes.
 //!
 //! The client selects the protocol by ALPN. All methods that send or receive block until they are
 //! done, or until a deadline passes.
@@ -8,8 +8,10 @@ use quorate_config::wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
 use quorate_config::wire::codec::ConfigParser;
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::join::{self, JoinAnswer, JoinRequest};
-use quorate_config::wire::peer_link;
+use quorate_config::wire::{peer_link, roll_call};
 use quorate_system::poll::Deadline;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::{FRAME_LIMIT, Session, SessionError};
 
@@ -82,23 +84,37 @@ impl Session {
             };
         }
 
-        // A query and its answer use the same frame classes as a join request and its answer.
-        self.send(Class::Join, &cluster_query::encode(query), deadline)?;
-        let frame = self.receive_only(Class::Welcome, deadline)?;
-        cluster_query::decode(&frame.payload).map(Reply::Answer).map_err(SessionError::Message)
+        self.send_query(query, deadline).map(Reply::Answer)
     }
 
-    pub(crate) fn receive_cluster_query(
+    /// Returns whether ALPN has selected the protocol for roll calls.
+    pub(crate) fn is_for_roll_call(&self) -> bool {
+        self.tls.alpn_protocol() == Some(roll_call::PROTOCOL)
+    }
+
+    /// Sends a cluster query or a roll call, and receives the answer. Both use the same frame
+    /// classes as a join request and its answer.
+    pub(crate) fn send_query<A: DeserializeOwned>(
+        &mut self,
+        query: &impl Serialize,
+        deadline: Deadline,
+    ) -> Result<A, SessionError> {
+        self.send(Class::Join, &cluster_query::encode(query), deadline)?;
+        let frame = self.receive_only(Class::Welcome, deadline)?;
+        cluster_query::decode(&frame.payload).map_err(SessionError::Message)
+    }
+
+    pub(crate) fn receive_query<Q: DeserializeOwned>(
         &mut self,
         deadline: Deadline,
-    ) -> Result<ClusterQuery, SessionError> {
+    ) -> Result<Q, SessionError> {
         let frame = self.receive_only(Class::Join, deadline)?;
         cluster_query::decode(&frame.payload).map_err(SessionError::Message)
     }
 
-    pub(crate) fn answer_cluster_query(
+    pub(crate) fn answer_query(
         &mut self,
-        answer: &ClusterAnswer,
+        answer: &impl Serialize,
         deadline: Deadline,
     ) -> Result<(), SessionError> {
         self.send(Class::Welcome, &cluster_query::encode(answer), deadline)

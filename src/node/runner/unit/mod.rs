@@ -25,6 +25,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
+use quorate_config::wire::environment;
 use quorate_protocol::runner::effects::UnitTransition;
 use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
@@ -424,7 +425,11 @@ fn command(argv: &[&str]) -> Command {
     let prefix = if is_spared_from_oom_killer() { &helper::UNSPARED[..] } else { &[] };
     let argv = [prefix, argv].concat();
     let mut command = Command::new(argv[0]);
-    command.args(&argv[1..]).env("LC_ALL", "C").stdin(Stdio::null());
+    command
+        .args(&argv[1..])
+        .env("LC_ALL", "C")
+        .env_remove(environment::SECRET)
+        .stdin(Stdio::null());
     command
 }
 

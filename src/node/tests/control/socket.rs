@@ -46,6 +46,7 @@ pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocke
     let fitness =
         NodeHealth::new(&settings, move |fitness| sink.deliver(Input::Condition(fitness)));
     let doctor_facts = DoctorFacts {
+        is_http_taken: false,
         downtime: None,
         listens: "127.0.0.1:9901".to_owned(),
         writing: Arc::default(),

@@ -23,6 +23,7 @@ mod lab;
 mod directives;
 mod script;
 mod tutorial;
+mod from_flags;
 
 use lab::Lab;
 use script::{Step, steps};

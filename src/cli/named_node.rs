@@ -1,0 +1,79 @@
+//! Checks that a daemon is the one whose files the user has named.
+//!
+//! `--config` and `--state-dir` do not select the control socket, which may belong to another node
+//! on this machine. The check compares files rather than names, because the nodes of two clusters
+//! on one machine often have the same name.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use quorate_config::settings::paths::{NamedFiles, ResolvedPath};
+use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_node::setup::inspect;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::client::{Client, ClientError};
+
+/// Fails unless the daemon at `socket` uses the `named` files. `connect` opens a connection to that
+/// daemon. A file that the user may not inspect is no reason to fail.
+pub(crate) fn check(
+    socket: &ResolvedPath,
+    named: &NamedFiles,
+    connect: impl Fn() -> Result<Client, ClientError>,
+) -> Result<(), ClientError> {
+    let named_config = named.config.as_ref();
+    let named_state = named.state_dir.as_ref();
+
+    let mut client = connect()?;
+    let mismatch = match client.call(&Request::Files {}) {
+        Ok(Response::Files { config, state_dir }) => {
+            let other_config = named_config.filter(|it| is_other_file(&it.path, &config));
+            other_config.or(named_state.filter(|it| is_other_file(&it.path, &state_dir)))
+        }
+        Ok(_) => return Err(client.unexpected_reply()),
+        // Releases up to 1.0 do not report their files, so compare what the files contain.
+        Err(ClientError::Refused(_)) => {
+            let status: StatusReport = connect()?.call(&Request::Status {})?;
+            let other_config =
+                named_config.filter(|it| differs(inspect::node_name(&it.path), &status.node));
+            other_config
+                .or(named_state
+                    .filter(|it| differs(inspect::storage_id(&it.path), &status.storage)))
+        }
+        Err(error) => return Err(error),
+    };
+
+    let Some(file) = mismatch else { return Ok(()) };
+    Err(ClientError::OtherNode(format!(
+        "the daemon at {} (from {}) does not use {} (from {}), so it belongs to another node: \
+         name the right daemon with --socket or --home",
+        socket.path.display(),
+        socket.origin,
+        file.path.display(),
+        file.origin
+    )))
+}
+
+/// Returns whether `named` is known to be another file than `used`, which is an absolute path.
+fn is_other_file(named: &Path, used: &str) -> bool {
+    // The same path matches even if the file has been deleted since the daemon started.
+    if std::path::absolute(named).is_ok_and(|named| named.to_string_lossy() == used) {
+        return false;
+    }
+
+    let identity = |path: &Path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
+    match identity(named) {
+        Ok(named) => identity(Path::new(used)).ok() != Some(named),
+        Err(error) => error.kind() != ErrorKind::PermissionDenied,
+    }
+}
+
+/// Returns whether a named file is missing, or contains another value than the daemon `reported`.
+fn differs(stored: Result<String, Failure>, reported: &str) -> bool {
+    match stored {
+        Ok(stored) => stored != reported,
+        Err(failure) => failure.exit == Exit::NoInput,
+    }
+}

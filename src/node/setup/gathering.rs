@@ -1,0 +1,159 @@
+//! Founds a cluster from `--peers` and a shared secret.
+//!
+//! A node without a state repeats a *roll call*: it asks every other listed node whether that node
+//! has a state. It writes nothing until one of two things happens:
+//!
+//! - The first node of the list, the *founder*, learns in one round that all others are waiting. It
+//!   creates a cluster of itself, with one invitation for each other name.
+//! - Any other node gets the token of its invitation from a member, and joins as usual.
+//!
+//! A crash loses nothing, because the founder's state and the invitations are one atomic write, and
+//! a join can be repeated.
+//!
+//! Two machines may both be started with the founder's name. Each waiting node therefore confirms
+//! only the process that it finds at the founder's address, which it recognizes by a key that lasts
+//! as long as that process. This also shows that the node will be able to send its join request.
+
+mod waiting_room;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_config::settings::paths::Paths;
+use quorate_config::settings::peer_list::ListedPeer;
+use quorate_config::wire::codec::quoted;
+use quorate_config::wire::roll_call::Attendance;
+use quorate_config::wire::token::TokenFrom;
+use quorate_system::clock::pause;
+use quorate_system::failure::{Exit, Failure};
+use rustls::ClientConfig;
+
+use self::waiting_room::WaitingRoom;
+use crate::network::roll_call::{Roll, RollOutcome};
+use crate::network::tls::{self, Keys};
+use crate::setup::first_start::{StateOrigin, has_state, retry_reason};
+use crate::setup::founder::{self, Invited};
+use crate::setup::init::{self, InitPlan};
+use crate::setup::join;
+
+/// The conclusion from one round of the roll call.
+enum RoundResult {
+    /// This node is the founder, and all other nodes are waiting for it.
+    Found,
+    /// A member has sent this join token.
+    Join(String),
+    /// This node has to wait, for this reason.
+    Wait(String),
+}
+
+/// Waits for the other nodes of `roll`, and then creates or joins the cluster. If this node is the
+/// founder, the cluster gets the name `cluster`.
+pub(super) fn gather(
+    paths: &Paths,
+    plan: InitPlan,
+    roll: &Roll,
+    cluster: &str,
+) -> Result<StateOrigin, Failure> {
+    let keys = Keys::generate(&roll.node);
+    let config =
+        tls::calling_roll(&keys).map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
+    let room = WaitingRoom::open(paths, &plan.settings.listen, roll, &keys)?;
+
+    // The state directory is not locked meanwhile, so `quorate join` may create the state too.
+    while !has_state(paths)? {
+        let reason = match call_roll(roll, &plan, &config, &room) {
+            RoundResult::Found => {
+                founder::found(paths, plan, cluster, Some(Invited::Listed(roll)))?;
+                return Ok(StateOrigin::FirstStart);
+            }
+            RoundResult::Join(token) => {
+                let token = join::read_token(&TokenFrom::Word(token))?;
+                match join::join_as_planned(paths, &plan, &token, Duration::ZERO) {
+                    Ok(_) => return Ok(StateOrigin::FirstStart),
+                    Err(failure) => retry_reason(failure)?,
+                }
+            }
+            RoundResult::Wait(reason) => reason,
+        };
+
+        room.report(&reason);
+        pause(join::ROUND_EVERY);
+    }
+    Ok(StateOrigin::Disk)
+}
+
+/// Asks each other node once. No answer counts beyond its own round.
+fn call_roll(
+    roll: &Roll,
+    plan: &InitPlan,
+    config: &Arc<ClientConfig>,
+    room: &WaitingRoom,
+) -> RoundResult {
+    let sources = init::sources(&plan.settings);
+    let founder = roll.peers.founder();
+    let mut obstacles = Vec::new();
+    let mut member = None;
+
+    for peer in roll.peers.without(&roll.node) {
+        let outcome = roll.ask(peer, config, &sources);
+        match &outcome {
+            RollOutcome::Proved {
+                attendance: Attendance::Member { token: Some(token), .. },
+                ..
+            } => {
+                return RoundResult::Join(token.clone());
+            }
+            RollOutcome::Proved { attendance: Attendance::Member { .. }, .. }
+            | RollOutcome::UnprovedMember => member = member.or(Some(&peer.name)),
+            RollOutcome::Proved { key, .. } if peer.name == *founder => room.confirm_founder(*key),
+            RollOutcome::Proved { .. }
+            | RollOutcome::OtherName(_)
+            | RollOutcome::OtherSecret
+            | RollOutcome::Unreachable(_) => {}
+        }
+        obstacles.extend(obstacle(roll, peer, &outcome));
+    }
+
+    let node = &roll.node;
+    let obstacles = obstacles.join("; ");
+    if let Some(member) = member {
+        RoundResult::Wait(format!(
+            "{obstacles}. No second cluster is created. If {node} has lost its state, run `quorate \
+             node remove {node}` and `quorate invite --name {node}` on {member}, and restart \
+             {node} with the token in QUORATE_JOIN"
+        ))
+    } else if !obstacles.is_empty() {
+        RoundResult::Wait(obstacles)
+    } else if node == founder {
+        RoundResult::Found
+    } else {
+        RoundResult::Wait(format!("{founder} has not created it yet; its status says why"))
+    }
+}
+
+/// Returns why `peer` keeps the cluster from being founded, or `None` if that node is ready.
+fn obstacle(roll: &Roll, peer: &ListedPeer, outcome: &RollOutcome) -> Option<String> {
+    let Roll { node, peers, .. } = roll;
+    let why = match outcome {
+        RollOutcome::Unreachable(why) => format!("is unreachable: {why}"),
+        RollOutcome::OtherSecret => "has another secret".to_owned(),
+        RollOutcome::OtherName(name) => format!("was started with the name {name}"),
+        RollOutcome::UnprovedMember => {
+            "is a member of a cluster already, and has another secret or none".to_owned()
+        }
+        RollOutcome::Proved { has_same_list, attendance, .. } => match attendance {
+            Attendance::Member { cluster, .. } => {
+                let list = if *has_same_list { "" } else { ", and has another list" };
+                format!("is a member of cluster {} already{list}", quoted(cluster))
+            }
+            Attendance::Waiting { .. } if !has_same_list => {
+                format!("has another list than {peers}")
+            }
+            Attendance::Waiting { reaches_founder: false } if node == peers.founder() => {
+                format!("has not reached {node} yet")
+            }
+            Attendance::Waiting { .. } => return None,
+        },
+    };
+    Some(format!("{} at {} {why}", peer.name, peer.address))
+}

@@ -1,0 +1,109 @@
+//! The flags of `quorate serve`. Each flag has an environment variable, which applies if the flag
+//! is absent. For example, `--join-file` has `QUORATE_JOIN_FILE`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use log::LevelFilter;
+use quorate_config::settings::peer_list::PeerList;
+use quorate_config::wire::environment::SECRET;
+use quorate_config::wire::roll_call::{FoundingSecret, SECRET_MIN};
+use quorate_config::wire::token::TokenFrom;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::storage::config_files;
+
+#[derive(Clone)]
+pub struct ServeFlags {
+    /// The flags on the command line, by their long names.
+    typed: BTreeMap<&'static str, String>,
+    /// The secret is read only once, because its file may be a pipe.
+    secret: Arc<OnceLock<Result<FoundingSecret, Failure>>>,
+}
+
+impl ServeFlags {
+    pub fn new(typed: BTreeMap<&'static str, String>) -> Self {
+        Self { typed, secret: Arc::default() }
+    }
+
+    /// Returns the value of `flag`, or else that of its variable. An empty value counts as unset.
+    pub(crate) fn value(&self, flag: &str) -> Option<String> {
+        match self.typed.get(flag) {
+            Some(value) => trimmed(value),
+            None => variable(&variable_of(flag)),
+        }
+    }
+
+    /// Returns the name by which messages refer to `flag`: the flag if it was typed, and otherwise
+    /// its variable.
+    pub(crate) fn name(&self, flag: &str) -> String {
+        if self.typed.contains_key(flag) { format!("--{flag}") } else { variable_of(flag) }
+    }
+
+    /// Returns the error for an invalid value of `flag`.
+    pub(crate) fn invalid(&self, flag: &str, why: &str) -> Failure {
+        Failure::new(Exit::Config, format!("{}: {why}", self.name(flag)))
+    }
+
+    /// Returns where the join token comes from, if there is a source.
+    pub(crate) fn token(&self) -> Option<TokenFrom> {
+        let word = self.value("join").map(TokenFrom::Word);
+        let file = self.value("join-file").map(|path| TokenFrom::File(path.into()));
+        if self.typed.contains_key("join-file") { file.or(word) } else { word.or(file) }
+    }
+
+    pub(crate) fn peers(&self) -> Result<Option<PeerList>, Failure> {
+        let peers = self.value("peers").as_deref().map(PeerList::parse);
+        peers.transpose().map_err(|why| self.invalid("peers", &why))
+    }
+
+    pub(crate) fn secret(&self) -> Result<FoundingSecret, Failure> {
+        self.secret.get_or_init(|| self.read_secret()).clone()
+    }
+
+    /// Reads the secret from its file, or else from its variable. The secret has no flag, because
+    /// every user can read the arguments of a process.
+    fn read_secret(&self) -> Result<FoundingSecret, Failure> {
+        const ADVICE: &str =
+            "Generate one with `openssl rand -hex 16`, and give every node the same secret";
+
+        let (origin, text) = if let Some(file) = self.value("secret-file") {
+            let text = config_files::read_if_there(Path::new(&file))?.ok_or_else(|| {
+                Failure::new(Exit::NoInput, format!("the secret file {file} does not exist"))
+            })?;
+            (file, text)
+        } else if let Some(text) = variable(SECRET) {
+            (SECRET.to_owned(), text)
+        } else {
+            let why = format!("there is no secret in {SECRET} or --secret-file. {ADVICE}");
+            return Err(self.invalid("peers", &why));
+        };
+
+        FoundingSecret::new(&text).ok_or_else(|| {
+            let why = format!("the secret in {origin} has fewer than {SECRET_MIN} characters");
+            Failure::new(Exit::Config, format!("{why}. {ADVICE}"))
+        })
+    }
+
+    /// Returns the level that overrides `log.level` of node.yaml, if there is one.
+    pub(crate) fn log_level(&self) -> Result<Option<LevelFilter>, Failure> {
+        let Some(word) = self.value("log-level") else { return Ok(None) };
+        let level: log::Level = word.parse().map_err(|_| {
+            self.invalid("log-level", &format!("{word:?} is not error, warn, info, debug or trace"))
+        })?;
+        Ok(Some(level.to_level_filter()))
+    }
+}
+
+fn variable_of(flag: &str) -> String {
+    format!("QUORATE_{}", flag.replace('-', "_").to_ascii_uppercase())
+}
+
+fn variable(name: &str) -> Option<String> {
+    trimmed(&std::env::var_os(name)?.to_string_lossy())
+}
+
+fn trimmed(value: &str) -> Option<String> {
+    Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+}

@@ -1,0 +1,183 @@
+//! Tests of `quorate serve --peers`, with which nodes found a cluster from a list and a secret.
+
+use std::fs::{self, File};
+
+use rustix::process::Signal;
+
+use crate::support::command::{QUORATE, Running, run};
+use crate::support::listed_nodes::{SECRET, await_one_cluster, list_of, listed, wipe};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+
+/// Waits until both the status and the log of `node` give `reason` for its wait. Asserts that the
+/// node has no state.
+fn await_reason(node: &Node, reason: &str) {
+    eventually(reason, || {
+        let status = node.ask(&["status"]);
+        let is_shown = status.code == 75 && status.stderr.contains(reason);
+        (is_shown && node.log().contains(reason)).then_some(())
+    });
+    assert!(!node.state().exists());
+}
+
+#[test]
+fn no_cluster_is_created_until_every_peer_has_the_secret_the_list_and_its_name() {
+    let mut cluster = listed(3);
+    let charlie = format!("charlie at {}", cluster.nodes[2].address);
+    let other_list = format!("QUORATE_PEERS={}", list_of(&cluster.nodes[1..]));
+    let listen = format!("QUORATE_LISTEN={}", cluster.nodes[2].address);
+    cluster.node("charlie").prefix.push(listen);
+    cluster.node("bravo").start();
+    cluster.node("alpha").start();
+    await_reason(cluster.node("alpha"), &format!("{charlie} is unreachable"));
+
+    for (variable, reason) in [
+        ("QUORATE_SECRET=a secret of another cluster", "has another secret"),
+        (&other_list, "has another list"),
+        ("QUORATE_NAME=bravo", "was started with the name bravo"),
+    ] {
+        cluster.node("charlie").prefix.push(variable.to_owned());
+        cluster.node("charlie").start();
+        await_reason(cluster.node("alpha"), &format!("{charlie} {reason}"));
+        await_reason(cluster.node("bravo"), &format!("{charlie} {reason}"));
+        assert_eq!(cluster.node("charlie").end(Signal::TERM), 0);
+        cluster.node("charlie").prefix.pop();
+    }
+
+    // A crash during the wait leaves nothing behind that matters.
+    for name in ["alpha", "bravo"] {
+        cluster.node(name).end(Signal::KILL);
+        cluster.node(name).start();
+    }
+    cluster.node("charlie").start();
+    await_one_cluster(&cluster);
+    for log in cluster.nodes.iter().map(Node::log) {
+        assert!(
+            !log.contains(SECRET) && !log.contains("ignored") && !log.contains("HTTP"),
+            "{log}"
+        );
+    }
+}
+
+#[test]
+fn a_node_that_has_lost_its_state_needs_a_new_invitation() {
+    let mut cluster = listed(3);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    await_one_cluster(&cluster);
+
+    for name in ["alpha", "charlie"] {
+        cluster.node(name).end(Signal::TERM);
+        let bravo = cluster.node("bravo");
+        eventually("no further failover is possible", || {
+            (bravo.ask(&["wait", "--for", "failover", "--timeout", "0s"]).code == 124).then_some(())
+        });
+        eventually("it is removed", || {
+            (bravo.ask(&["node", "remove", name]).code == 0).then_some(())
+        });
+        let token = bravo.ask(&["invite", "--name", name]).printed();
+
+        // The name is free and invited, but the secret does not claim it a second time.
+        let node = cluster.node(name);
+        wipe(node);
+        node.start();
+        await_reason(node, "is a member of cluster quorate already");
+        await_reason(node, &format!("`quorate invite --name {name}`"));
+
+        node.end(Signal::TERM);
+        node.prefix.push(format!("QUORATE_JOIN={token}"));
+        node.start();
+        await_one_cluster(&cluster);
+    }
+}
+
+#[test]
+fn a_member_starts_with_another_list_and_no_secret_and_still_prevents_a_second_cluster() {
+    let mut cluster = listed(2);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    let bravo = cluster.node("bravo");
+    bravo.ask(&["wait", "--for", "master", "--timeout", "90s"]).printed();
+    bravo.end(Signal::KILL);
+    let variables = ["QUORATE_SECRET=", "QUORATE_PEERS=x=127.0.0.1:1,y=127.0.0.1:2"];
+    bravo.prefix.extend(variables.map(str::to_owned));
+    bravo.start();
+    eventually("bravo logs the difference", || {
+        bravo.log().contains("QUORATE_PEERS differs from cluster.yaml").then_some(())
+    });
+
+    let alpha = cluster.node("alpha");
+    alpha.end(Signal::KILL);
+    wipe(alpha);
+    alpha.start();
+    await_reason(alpha, "is a member of a cluster already");
+}
+
+#[test]
+fn a_second_process_with_the_name_of_the_first_node_creates_no_cluster() {
+    let mut cluster = listed(2);
+    cluster.add_unfounded("twin");
+    let prefix = cluster.node("alpha").prefix.clone();
+    let twin = cluster.node("twin");
+    wipe(twin);
+    twin.prefix = [prefix, vec![format!("QUORATE_LISTEN={}", twin.address)]].concat();
+    twin.start();
+    cluster.node("bravo").start();
+    await_reason(cluster.node("twin"), "has not reached alpha yet");
+
+    cluster.node("alpha").start();
+    await_reason(cluster.node("twin"), "is a member of cluster quorate already");
+}
+
+#[test]
+fn a_program_waits_for_the_founding_and_does_not_inherit_the_secret() {
+    let mut cluster = listed(2);
+    let alpha = cluster.node("alpha");
+    alpha.start();
+    await_reason(alpha, "unreachable");
+
+    let output = alpha.home.join("output");
+    let mut line = alpha.line(&["run", "--restart"]);
+    line.extend(["--", "sh", "-c", "env >&2; echo done >&2; exec sleep 999"].map(Into::into));
+    let _run = Running::start(&alpha.prefix, line, File::create(&output).unwrap());
+    let output_with = |text| fs::read_to_string(&output).ok().filter(|it| it.contains(text));
+    eventually("the command waits", || output_with("waiting"));
+
+    cluster.node("bravo").start();
+    let variables = eventually("the program runs", || output_with("done\n"));
+    assert!(variables.contains("QUORATE_PEERS=") && !variables.contains(SECRET), "{variables}");
+}
+
+#[test]
+fn flags_override_their_variables_and_mistakes_leave_no_files() {
+    let cluster = listed(2);
+    let alpha = &cluster.nodes[0];
+    let short = cluster.place().join("short");
+    fs::write(&short, "fifteen letters\n").unwrap();
+
+    for (flags, code, message) in [
+        ("--id delta", 78, "this node, delta, is not listed"),
+        ("--id a --name a", 2, "use either --name or --id"),
+        ("--peers alpha=127.0.0.1", 78, "--peers: list at least two nodes"),
+        ("--peers 127.0.0.1,127.0.0.2", 78, "is not NAME=HOST[:PORT]"),
+        ("--peer a=127.0.0.1 --peer a=127.0.0.2", 78, "a is listed twice"),
+        ("--peers a=127.0.0.1,b=127.0.0.1:9901", 78, "have the same address"),
+        ("--peers a=localhost,b=192.0.2.1", 78, "only one of a and b has a loopback address"),
+        ("--peers a=0.0.0.0,b=192.0.2.1", 78, "cannot connect to the address in `a=0.0.0.0`"),
+        ("--advertise 127.0.0.1:1", 78, "alpha is listed at"),
+        ("--founder alpha", 78, "leave out --founder"),
+        ("--log-level loud", 78, "--log-level"),
+        ("--secret-file /no/such/file", 66, "does not exist"),
+        (&format!("--secret-file {}", short.display()), 78, "fewer than 16 characters"),
+    ] {
+        let words: Vec<&str> = ["serve"].into_iter().chain(flags.split(' ')).collect();
+        alpha.ask(&words).refused(code, &[message]);
+        assert_eq!(fs::read_dir(&alpha.home).unwrap().count(), 0, "{flags}");
+    }
+
+    let long = alpha.home.join("x".repeat(100));
+    run(&alpha.prefix, [QUORATE, "serve", "--home", long.to_str().unwrap()])
+        .refused(78, &["choose a shorter one"]);
+    assert!(!long.exists());
+
+    fs::write(alpha.home.join("node.yaml"), "id: alpha\n").unwrap();
+    alpha.fail_to_start().refused(78, &["but listens on [::]:9901"]);
+}
