@@ -14,6 +14,7 @@ pub mod explain;
 pub mod fence;
 pub mod history;
 pub mod hook;
+mod init_environment;
 mod init_files;
 mod invite;
 mod jobs;
@@ -177,6 +178,7 @@ static COMMANDS: &[CommandSpec] = &[
     program::COMPLETIONS,
     program::MAN,
     program::COMPLETE,
+    init_environment::INIT_ENVIRONMENT,
     run::KEEPER,
     hook::GUARD,
     run::LAUNCH,

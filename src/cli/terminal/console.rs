@@ -34,7 +34,12 @@ pub struct Console<'a> {
 impl Console<'_> {
     /// Writes `text` to standard output, and flushes it.
     pub fn print(&mut self, text: &str) -> Result<(), Failure> {
-        let printed = self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush());
+        self.print_bytes(text.as_bytes())
+    }
+
+    /// Like `print`, for output that need not be UTF-8.
+    pub(crate) fn print_bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        let printed = self.out.write_all(bytes).and_then(|()| self.out.flush());
         printed.map_err(|error| {
             if error.kind() == io::ErrorKind::BrokenPipe {
                 // A closed pipe, as in `quorate events --follow | head -1`, ends the command

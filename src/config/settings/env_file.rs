@@ -18,27 +18,47 @@ pub struct EnvFile {
     pub variables: Vec<(String, OsString)>,
     /// The lines that probably do not do what their author intended: each number, with the reason.
     pub warnings: Vec<(usize, String)>,
+    /// Whether the file ends within quotes.
+    pub has_open_quote: bool,
 }
 
-/// Parses a file. As under systemd, a line that is not a valid assignment is ignored.
+/// Parses the `env_file` of a step. As under systemd, a line that is not a valid assignment is
+/// ignored.
 pub fn parse(bytes: Vec<u8>) -> EnvFile {
+    parse_as(Dialect::Step, bytes)
+}
+
+/// Parses /etc/quorate/environment for runit and OpenRC.
+///
+/// That file may have been written for a shell. So it may also have `export`, quotes within a
+/// value, and a comment or another assignment after a value.
+pub fn parse_for_daemon(bytes: Vec<u8>) -> EnvFile {
+    parse_as(Dialect::Daemon, bytes)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    Step,
+    Daemon,
+}
+
+fn parse_as(dialect: Dialect, bytes: Vec<u8>) -> EnvFile {
     // Remove a byte-order mark, and convert UTF-16. Any other encoding is passed on unchanged.
     let bytes = super::decoded(bytes.clone(), "").map_or(bytes, String::into_bytes);
-    let mut scanner = Scanner { rest: &bytes, line: 1, has_open_quote: false };
-    let mut file = EnvFile::default();
+    let mut scanner = Scanner { rest: &bytes, line: 1, dialect, file: EnvFile::default() };
 
     while !scanner.rest.is_empty() {
         let line = scanner.line;
         match scanner.assignment() {
-            Ok(variable) => file.variables.extend(variable),
-            Err(why) => file.warnings.push((line, format!("the line is ignored: {why}"))),
+            Ok(variable) => scanner.file.variables.extend(variable),
+            Err(why) => scanner.file.warnings.push((line, format!("the line is ignored: {why}"))),
         }
-        if scanner.has_open_quote {
+        if scanner.file.has_open_quote {
             let why = "a quote is not closed, so the value takes up the rest of the file";
-            file.warnings.push((line, why.to_owned()));
+            scanner.file.warnings.push((line, why.to_owned()));
         }
     }
-    file
+    scanner.file
 }
 
 /// Checks that a service may set the variable `name`.
@@ -50,7 +70,10 @@ pub(super) fn check_name(name: &str) -> Result<(), &'static str> {
     if name.starts_with("export ") {
         return Err("remove `export` before the name");
     }
+    check_name_syntax(name)
+}
 
+fn check_name_syntax(name: &str) -> Result<(), &'static str> {
     let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     if !is_valid {
@@ -63,12 +86,12 @@ struct Scanner<'a> {
     rest: &'a [u8],
     /// The number of the line in which `rest` begins.
     line: usize,
-    /// Whether the file has ended within quotes.
-    has_open_quote: bool,
+    dialect: Dialect,
+    file: EnvFile,
 }
 
 impl Scanner<'_> {
-    /// Consumes a line and its continuations. Returns `None` for an empty line or a comment.
+    /// Consumes an assignment. Returns `None` for an empty line or a comment.
     fn assignment(&mut self) -> Result<Option<(String, OsString)>, &'static str> {
         self.skip_blanks();
         if self.next_of(b"#;").is_some() {
@@ -86,28 +109,70 @@ impl Scanner<'_> {
             }
         }
 
-        let value = self.value();
         let name = name.trim_ascii_end();
-        check_name(name)?;
+        let (name, value) = match self.dialect {
+            Dialect::Step => {
+                let value = self.value();
+                check_name(name)?;
+                (name, value)
+            }
+            Dialect::Daemon => self.daemon_variable(name)?,
+        };
         if value.contains(&0) {
             return Err("the value contains a zero byte");
         }
         Ok(Some((name.to_owned(), OsString::from_vec(value))))
     }
 
-    /// Consumes a value: any number of quoted parts, and then unquoted text up to the line's end.
+    /// Consumes the value of a variable of the daemon. `name` is the text before the `=`.
+    fn daemon_variable<'n>(&mut self, name: &'n str) -> Result<(&'n str, Vec<u8>), &'static str> {
+        let line = self.line;
+        let is_single_quoted = self.rest.trim_ascii_start().starts_with(b"'");
+        let value = if self.is_before_comment() { Vec::new() } else { self.value() };
+
+        let name = match name.split_once([' ', '\t']) {
+            Some(("export", exported)) => exported.trim_ascii_start(),
+            Some(_) | None => name,
+        };
+        check_name_syntax(name)?;
+
+        if !is_single_quoted && value.iter().any(|byte| b"$`".contains(byte)) {
+            let why =
+                "variables and commands are not expanded; write the final value, in single quotes";
+            // With a literal `$PATH:/opt/bin`, the init script would not find its own programs.
+            if name == "PATH" {
+                return Err(why);
+            }
+            self.file.warnings.push((line, why.to_owned()));
+        }
+        Ok((name, value))
+    }
+
+    /// Consumes a value. systemd accepts quoted parts only before the first unquoted text.
     fn value(&mut self) -> Vec<u8> {
         let mut value = Vec::new();
+        let is_for_daemon = self.dialect == Dialect::Daemon;
         self.skip_blanks();
-        while let Some(quote) = self.next_of(b"'\"") {
+        while !is_for_daemon && let Some(quote) = self.next_of(b"'\"") {
             self.append_quoted(quote, &mut value);
             self.skip_blanks();
         }
 
         // Blanks at the end are dropped, unless they are quoted or escaped.
         let mut kept = value.len();
-        while let Some(byte) = self.next().filter(|byte| *byte != b'\n') {
-            if byte == b'\\' {
+        loop {
+            if is_for_daemon
+                && (self.next_of(b";").is_some()
+                    || self.is_before_comment()
+                    || self.is_before_assignment())
+            {
+                break;
+            }
+
+            let Some(byte) = self.next().filter(|byte| *byte != b'\n') else { break };
+            if is_for_daemon && b"'\"".contains(&byte) {
+                self.append_quoted(byte, &mut value);
+            } else if byte == b'\\' {
                 value.extend(self.next().filter(|escaped| *escaped != b'\n'));
             } else {
                 value.push(byte);
@@ -133,7 +198,25 @@ impl Scanner<'_> {
                 value.push(escaped.unwrap_or(byte));
             }
         }
-        self.has_open_quote = true;
+        self.file.has_open_quote = true;
+    }
+
+    /// Whether a blank and `#` follow.
+    fn is_before_comment(&self) -> bool {
+        self.after_blanks().is_some_and(|rest| rest.starts_with(b"#"))
+    }
+
+    /// Whether a blank and `NAME=` follow.
+    fn is_before_assignment(&self) -> bool {
+        let Some(rest) = self.after_blanks() else { return false };
+        let Some(end) = rest.iter().position(|byte| *byte == b'=') else { return false };
+        str::from_utf8(&rest[..end]).is_ok_and(|name| check_name_syntax(name).is_ok())
+    }
+
+    /// Returns the text after the next blanks, or `None` if the next byte is not a blank.
+    fn after_blanks(&self) -> Option<&[u8]> {
+        let blanks = self.rest.iter().take_while(|byte| BLANKS.contains(byte)).count();
+        (blanks > 0).then(|| &self.rest[blanks..])
     }
 
     fn skip_blanks(&mut self) {

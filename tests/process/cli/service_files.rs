@@ -241,20 +241,65 @@ fn init_files_rejects_invalid_arguments_and_unwritable_paths_with_a_reason() {
     init_files(&["systemd", "--root", root]).refused(73, &["cannot write", "quorate.service"]);
 }
 
+/// Runs the lines with which the scripts for runit and OpenRC load an environment file with this
+/// `content`, and then prints the variables `A` and `QUORATE_JOIN`.
+fn load_environment(content: impl AsRef<[u8]>) -> [Outcome; 2] {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, content).unwrap();
+
+    ["runit/run", "openrc/quorate"].map(|script| {
+        let text = shipped(script);
+        let start = text.find("if [ -r /etc/quorate/environment").unwrap();
+        let lines = text[start..].split_inclusive("fi\n").next().unwrap();
+        let lines = lines
+            .replace("/etc/quorate/environment", file.path().to_str().unwrap())
+            .replace("/usr/local/bin/quorate", QUORATE);
+        let code = format!("program=$0; load() {{ {lines} }}; load && printenv A QUORATE_JOIN");
+        run(&[], ["sh", "-c", &code, QUORATE])
+    })
+}
+
 #[test]
 fn runit_and_openrc_read_the_environment_file_in_any_common_text_format() {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    for script in ["runit/run", "openrc/quorate"] {
-        let text = shipped(script);
-        // Take the line of the script that loads the environment file, and run it on its own.
-        let line = text.lines().find(|line| line.contains("set -a;")).unwrap();
-        let line = line.replace("/etc/quorate/environment", file.path().to_str().unwrap());
-
-        // `saved` returns the text in each format in which an editor might save it.
-        for (how, bytes) in test_common::documents::saved("A=a\n\n# b\nB='b c'\n") {
-            fs::write(&file, bytes).unwrap();
-            let printed = run(&[], ["sh", "-ec", &format!("{line}; printenv A B")]).printed();
-            assert_eq!(printed, "a\nb c\n", "{script}: {how}");
+    // `saved` returns the text in each format in which an editor might save it.
+    for (how, bytes) in test_common::documents::saved("A=a\n\n# b\nQUORATE_JOIN='b c'\n") {
+        for outcome in load_environment(bytes) {
+            assert_eq!(outcome.printed(), "a\nb c\n", "{how}");
         }
+    }
+}
+
+#[test]
+fn the_environment_file_may_be_written_for_systemd_or_for_a_shell() {
+    for (line, value) in [
+        ("A= token==", "token=="),
+        ("A = two words ", "two words"),
+        ("  export\tA=\"a \\\" # b\"  # it's a comment", "a \" # b"),
+        ("A=#a#b # comment", "#a#b"),
+        ("A=  # comment", ""),
+        (r"A='it'\''s $HOME; B=`id`'", "it's $HOME; B=`id`"),
+        ("A=a\"b\nc\"\\\nd", "ab\ncd"),
+        ("export B=b A=a; C=c", "a"),
+    ] {
+        for outcome in load_environment(format!("{line}\nQUORATE_JOIN=next\n")) {
+            assert_eq!(outcome.stderr, "", "{line}");
+            assert_eq!(outcome.printed(), format!("{value}\nnext\n"), "{line}");
+        }
+    }
+}
+
+#[test]
+fn no_line_of_the_environment_file_is_executed_or_logged() {
+    let text = "A=\"'$(echo hunter2)'\"\nhunter2\necho hunter2 B=b\nPATH=$PATH:/hunter2\n\
+                QUORATE_JOIN= hunter2\n";
+    for outcome in load_environment(text) {
+        assert_eq!(outcome.stdout, "'$(echo hunter2)'\nhunter2\n");
+        assert!((1..=4).all(|line| outcome.stderr.contains(&format!(":{line}: "))), "{outcome:?}");
+        assert!(!outcome.stderr.contains("hunter2"), "{outcome:?}");
+    }
+
+    for outcome in load_environment("A='a\nQUORATE_JOIN=hunter2\n") {
+        assert!(!format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
+        outcome.refused(78, &[":1: a quote is not closed"]);
     }
 }
