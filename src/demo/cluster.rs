@@ -13,6 +13,7 @@ use std::time::Duration;
 use quorate_cli::timing::Preset;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::procfs::Process;
 use quorate_system::{atomic_file, trusted_path};
 
 use crate::processes::{NodeProcess, Program};
@@ -29,6 +30,7 @@ const NAMES: [&str; 9] =
 
 /// The program of the service `shop`, which runs on the master.
 const SERVICE_PROGRAM: &str = "/bin/sleep";
+const SERVICE_ARGUMENT: &str = "86400";
 
 /// How long to wait for a node to exit after SIGTERM at the end of the demo, before killing it. The
 /// master would take much longer: its peers are exiting too, so it cannot hand over, and waits
@@ -57,6 +59,8 @@ struct Node {
     socket: ResolvedPath,
     process: Option<NodeProcess>,
     process_state: ProcessState,
+    /// The process of the service, from when it is found until it is seen to be dead.
+    service: Option<Process>,
     /// Whether the proxy blocks all traffic between this node and the others.
     is_cut: bool,
     /// The address of the node's web page.
@@ -113,6 +117,7 @@ impl Cluster {
                 socket: ResolvedPath::local(path, "the demo"),
                 process: None,
                 process_state: ProcessState::Ended,
+                service: None,
                 is_cut: false,
                 page,
             });
@@ -137,7 +142,8 @@ impl Cluster {
                 .map_err(|error| cannot("create a directory", &error))?;
 
             if self.has_service() {
-                let text = format!("run: {{command: [{SERVICE_PROGRAM}, \"86400\"]}}\n");
+                let text =
+                    format!("run: {{command: [{SERVICE_PROGRAM}, \"{SERVICE_ARGUMENT}\"]}}\n");
                 atomic_file::replace(&services.join("shop.yaml"), text.as_bytes(), 0o600)
                     .map_err(|error| cannot("write a service file", &error))?;
             }
@@ -338,6 +344,31 @@ impl Cluster {
             }
         }
         ended
+    }
+
+    /// Looks for the process of the service on a node. Returns its id if it was not known yet.
+    pub(super) fn find_service(&mut self, index: usize) -> Result<Option<i32>, Failure> {
+        if self.nodes[index].service.is_some() || !self.has_service() {
+            return Ok(None);
+        }
+
+        let node = &mut self.nodes[index];
+        let Some(daemon) = &node.process else { return Ok(None) };
+        let found = daemon.descendant(&format!("{SERVICE_PROGRAM} {SERVICE_ARGUMENT}"));
+        node.service = found.map_err(|error| cannot("read /proc", &error))?;
+        Ok(node.service.map(|process| process.pid))
+    }
+
+    /// Returns the id of the service's process on a node, if it has died since the last call.
+    pub(super) fn take_dead_service(&mut self, index: usize) -> Result<Option<i32>, Failure> {
+        let Some(known) = self.nodes[index].service else { return Ok(None) };
+        let current = Process::read(known.pid).map_err(|error| cannot("read /proc", &error))?;
+        if current.is_some_and(|current| current.is(&known) && !current.is_dead()) {
+            return Ok(None);
+        }
+
+        self.nodes[index].service = None;
+        Ok(Some(known.pid))
     }
 
     /// Stops all nodes with SIGTERM, and kills those that do not exit in time.

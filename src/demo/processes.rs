@@ -12,6 +12,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::procfs::{Process, Snapshot, command_of};
 use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
 
 /// How often to check whether a process has ended.
@@ -93,6 +94,13 @@ pub(super) struct NodeProcess {
 }
 
 impl NodeProcess {
+    /// Searches /proc for a descendant of this process with the command line `command`.
+    pub(super) fn descendant(&self, command: &str) -> io::Result<Option<Process>> {
+        let pid = Pid::from_child(&self.child).as_raw_nonzero().get();
+        let descendants = Snapshot::take()?.below(&[pid], |_| false);
+        Ok(descendants.into_iter().find(|process| command_of(process.pid) == command))
+    }
+
     /// Kills the process with SIGKILL, and waits until it has exited.
     pub(super) fn kill(&mut self) {
         // Errors are ignored: they mean that the process has already exited.

@@ -33,6 +33,8 @@ pub(super) struct DemoNode {
     pub(super) demoted_at: Option<Duration>,
     /// When the node last reported that it was elected.
     pub(super) elected_at: Option<Duration>,
+    /// When the demo saw that the latest process of the service on this node was dead.
+    pub(super) service_dead_at: Option<Duration>,
 }
 
 impl DemoNode {
@@ -51,7 +53,8 @@ impl DemoNode {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Line {
     pub(super) at: Duration,
-    /// The name of the node that reported the event, or `you` for an action of the user.
+    /// The name of the node that reported the event, `you` for an action of the user, or `/proc`
+    /// for a process that the demo has observed.
     pub(super) who: String,
     /// The message.
     pub(super) what: String,
@@ -109,11 +112,17 @@ impl DemoState {
         self.nodes[node] = DemoNode { began_at: at, seen_at: at, ..DemoNode::default() };
     }
 
-    fn note_event(&mut self, node: usize, at: Duration, event: EventReport) {
+    fn note_event(&mut self, node: usize, at: Duration, mut event: EventReport) {
         let entry = &mut self.nodes[node];
         match event.code.as_str() {
             "elected" => entry.elected_at = Some(at),
             "demoted" => entry.demoted_at = Some(at),
+            // After a pause, this event arrives when the service already runs on another node.
+            "service-stopped" => {
+                if let Some(dead_at) = entry.service_dead_at.take() {
+                    event.message += &format!(" (dead since {:.3})", dead_at.as_secs_f64());
+                }
+            }
             _ => {}
         }
 
@@ -129,7 +138,13 @@ impl DemoState {
         self.add(Line { at, who: "you".to_owned(), what, level: None });
     }
 
-    fn add(&mut self, line: Line) {
+    /// Adds a line to the on-screen log.
+    pub(super) fn add(&mut self, mut line: Line) {
+        // An event may have waited in the channel while the previous line was added.
+        if let Some(previous) = self.lines.back() {
+            line.at = line.at.max(previous.at);
+        }
+
         if self.lines.len() == LINES_MAX {
             self.lines.pop_front();
         }

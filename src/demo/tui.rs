@@ -9,13 +9,14 @@ use quorate_cli::terminal::console::Outcome;
 use quorate_cli::terminal::screen::{self, Screen};
 use quorate_cli::terminal::style::Style;
 use quorate_config::wire::control::{HandoverReport, Request};
+use quorate_config::wire::words::EventLevel;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::TerminalSignal;
 use quorate_system::thread;
 
 use crate::cluster::{Cluster, ProcessState};
-use crate::state::DemoState;
+use crate::state::{DemoState, Line};
 use crate::view::{self, Row, ScreenText};
 use crate::watcher;
 
@@ -81,6 +82,7 @@ pub(super) fn show(
             default(drawn.left_of(DRAW_EVERY)) => {}
         }
 
+        live.watch_service()?;
         if drawn.elapsed() >= DRAW_EVERY {
             live.reap();
             live.draw(&mut screen, style)?;
@@ -207,6 +209,34 @@ impl Live<'_> {
             let _ = answers.send(message);
         })?;
         Ok(())
+    }
+
+    /// Logs when a process of the service appears or dies. The events of the nodes cannot show
+    /// that: a paused daemon reports the death only when it resumes, and a killed one never does.
+    fn watch_service(&mut self) -> Result<(), Failure> {
+        for index in 0..self.cluster.size() {
+            if let Some(pid) = self.cluster.take_dead_service(index)? {
+                self.state.nodes[index].service_dead_at = Some(self.clock.elapsed());
+                self.note_process(index, pid, "is dead");
+            }
+        }
+
+        if let Some(index) = self.state.acting()
+            && let Some(pid) = self.cluster.find_service(index)?
+        {
+            self.state.nodes[index].service_dead_at = None;
+            self.note_process(index, pid, "has started");
+        }
+        Ok(())
+    }
+
+    fn note_process(&mut self, index: usize, pid: i32, change: &str) {
+        self.state.add(Line {
+            at: self.clock.elapsed(),
+            who: "/proc".to_owned(),
+            what: format!("shop's program on {} {change} (pid {pid})", self.cluster.name(index)),
+            level: Some(EventLevel::Info),
+        });
     }
 
     /// Logs the nodes whose daemon has exited unexpectedly.

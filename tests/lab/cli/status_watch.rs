@@ -204,3 +204,16 @@ fn the_demo_fits_the_smallest_usual_terminal_and_smaller_ones() {
         }
     }
 }
+
+#[test]
+fn the_demo_shows_that_the_program_of_a_paused_master_dies_before_the_next_one_starts() {
+    let Some(_) = python() else { return };
+    let actions = "80x100,<on alpha has started,<alpha    service shop is running,>p,<SIGSTOP alpha,\
+                   mark,+ has started (pid,>p,<alpha    service shop has stopped (dead since,>q";
+    let (screen, _) = run_in_terminal(&[QUORATE, "demo"], &[], actions);
+
+    let (before, after) = screen.split_once("SIGSTOP alpha").expect(&screen);
+    let (until_next_start, _) = after.split_once(" has started (pid").expect(&screen);
+    assert!(until_next_start.contains("program on alpha is dead"), "{screen}");
+    assert!(!before.contains("program on alpha is dead"), "{screen}");
+}
