@@ -7,8 +7,11 @@
 
 use std::ffi::OsString;
 
+use quorate_system::init::Init;
+
 use crate::alias::{self, Outline};
 use crate::help;
+use crate::init_service::{self, DAEMON, RUNNER};
 
 /// A set of command lines with the same intent, and the hint to print for them.
 pub struct Guess {
@@ -17,7 +20,8 @@ pub struct Guess {
     /// matches either word, and `*` matches any word. A flag may appear anywhere on the command
     /// line.
     pub typed: &'static str,
-    /// The hint to print. `{}` is replaced with the first word of the command line.
+    /// The hint to print. `{}` is replaced with the first word of the command line. The other
+    /// placeholders depend on the init system: see `fill_in`.
     pub advice: &'static str,
 }
 
@@ -31,24 +35,21 @@ pub static GUESSES: &[Guess] = &[
     guess(
         "start|stop|restart",
         "To {} a service: quorate service {} NAME\n\
-         To {} the daemon, use the init system: systemctl {} quorate",
+         To {} the daemon: {control}",
     ),
     guess(
         "service reload",
-        "To reload a unit such as nginx, run this on the master: systemctl reload UNIT\n\
+        "To reload a unit such as nginx, on the master: {reload unit}\n\
          To restart the programs of a service: quorate service restart NAME\n\
-         After you have edited a service file: systemctl reload quorate",
+         After you have edited a service file: {reload}",
     ),
-    guess(
-        "reload, config reload",
-        "To reload the daemon, use the init system: systemctl reload quorate",
-    ),
+    guess("reload, config reload", "To reload the daemon: {reload}"),
     guess("daemon|agent|server", "To run the daemon: quorate serve"),
     guess(
         "log|logs|tail|journal|audit, service|node log|logs|tail",
         "For recent events: quorate events\n\
-         For the daemon's log under systemd: journalctl -u quorate\n\
-         For the output of services: journalctl -u quorate-services",
+         For the daemon's log: {log}\n\
+         For the output of services: {runner log}",
     ),
     guess(
         "events --since|--until|--tail|--last, history --since|--until",
@@ -87,8 +88,16 @@ pub static GUESSES: &[Guess] = &[
          node|cluster leave",
         "To take a machine out of the cluster for good: quorate node remove NAME",
     ),
+    guess(
+        "reset|wipe|destroy|purge, node|cluster reset|wipe|destroy",
+        "To discard a node or a cluster, see \"How do I start over?\" in faq.md",
+    ),
     guess("member|members|peer|peers|hosts", "To list the machines: quorate node list"),
     guess("leader|primary|who|whoami", "For the master's name: quorate master"),
+    guess(
+        "wait --leader|--master|--primary, wait leader|master|primary",
+        "To wait until there is a master: quorate wait --for master",
+    ),
     guess(
         "is-leader|is-primary|is-active|isleader|am-i-leader|am-i-master",
         "To test whether this node is the leader: quorate is-master",
@@ -231,10 +240,39 @@ pub fn advice(arguments: &[OsString]) -> Option<String> {
     let first = &words[0];
     for guess in GUESSES {
         if guess.typed.split(',').any(|pattern| matches_pattern(pattern, &words, arguments)) {
-            return Some(guess.advice.replace("{}", first));
+            return Some(fill_in(guess.advice, first, init_service::daemon_init()));
         }
     }
     commands_with_verb(first)
+}
+
+/// Replaces the placeholders in `advice`. `verb` is the first word of the command line, and `init`
+/// is the init system that runs the daemon, if there is one.
+pub fn fill_in(advice: &str, verb: &str, init: Option<Init>) -> String {
+    let command = |verb: &str, name: &str| match (init, verb) {
+        (Some(Init::Systemd), _) => format!("systemctl {verb} {name}"),
+        (Some(Init::OpenRc), _) => format!("rc-service {name} {verb}"),
+        (Some(Init::Runit), "reload") => format!("sv hup {name}"),
+        (Some(Init::Runit), "start") => format!("sv -w 15 start {name}"),
+        // By default `sv` waits for 7 s, and a master may need longer to stop its services.
+        (Some(Init::Runit), _) => format!("sv -w 3600 {verb} {name}"),
+        (None, "reload") => format!("send SIGHUP to {name}"),
+        (None, "start") => "quorate serve".to_owned(),
+        (None, "stop") => "send it SIGTERM".to_owned(),
+        (None, _) => "send it SIGINT, and run `quorate serve` again".to_owned(),
+    };
+    let log = |name| match init {
+        Some(init) => init_service::log(init, name),
+        None => "the standard error of `quorate serve`".to_owned(),
+    };
+
+    advice
+        .replace("{control}", &command(verb, DAEMON))
+        .replace("{reload}", &command("reload", DAEMON))
+        .replace("{reload unit}", &command("reload", "UNIT"))
+        .replace("{log}", &log(DAEMON))
+        .replace("{runner log}", &log(RUNNER))
+        .replace("{}", verb)
 }
 
 /// Returns whether a command line matches one pattern of `Guess::typed`. `words` is the command

@@ -82,14 +82,24 @@ impl InitService {
         }
     }
 
-    /// Returns where to find the daemon's log: a path, or the command that shows it.
-    pub(super) fn log(self) -> &'static str {
-        match self.init {
-            Init::Systemd => "journalctl -u quorate",
-            Init::OpenRc => "/var/log/quorate.log",
-            Init::Runit => "/var/log/quorate/current",
-        }
+    /// Returns where to find the service's log.
+    pub(super) fn log(self) -> String {
+        log(self.init, self.name)
     }
+}
+
+/// Returns where `init` keeps the log of `DAEMON` or `RUNNER`: a path, or the command that shows it.
+pub(super) fn log(init: Init, name: &str) -> String {
+    match init {
+        Init::Systemd => format!("journalctl -u {name}"),
+        Init::OpenRc => format!("/var/log/{name}.log"),
+        Init::Runit => format!("/var/log/{name}/current"),
+    }
+}
+
+/// Returns the init system for which the daemon is installed, or else the running one.
+pub(super) fn daemon_init() -> Option<Init> {
+    InitService::find(DAEMON).map(|service| service.init).or_else(running_init)
 }
 
 /// Returns the running init system. runit counts only if a `runsvdir` process exists, because other

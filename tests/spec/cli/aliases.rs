@@ -8,6 +8,7 @@ use quorate_cli::alias::{self, ALIASES, NOUNS};
 use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
 use quorate_config::settings::masks;
+use quorate_system::init::Init;
 
 use super::args::{assert_usage_errors, output};
 
@@ -74,9 +75,6 @@ fn an_older_name_is_listed_and_has_the_help_of_its_command() {
 #[test]
 fn a_commonly_expected_command_fails_with_advice_on_what_to_type_instead() {
     let lines = [
-        "restart web",
-        "reload",
-        "logs",
         "failover",
         "list",
         "node show",
@@ -95,9 +93,31 @@ fn a_commonly_expected_command_fails_with_advice_on_what_to_type_instead() {
         "is-leader",
         "term",
         "add-node delta",
-        "service reload web",
+        "wait --leader",
+        "reset",
     ];
     assert_usage_errors("usage/expected", &lines);
+}
+
+#[test]
+fn advice_names_the_commands_and_logs_of_the_running_init_and_of_no_other() {
+    let inits = [
+        (Some(Init::Systemd), ["systemctl", "systemctl reload quorate", "journalctl"]),
+        (Some(Init::OpenRc), ["rc-service quorate stop", "UNIT reload", "/var/log/quorate.log"]),
+        (Some(Init::Runit), ["sv -w 3600 stop quorate", "sv hup", "quorate-services/current"]),
+        (None, ["SIGTERM", "SIGHUP", "standard error"]),
+    ];
+    let all_advice = Vec::from_iter(GUESSES.iter().map(|guess| guess.advice)).join("\n");
+
+    for (running, _) in inits {
+        let text = guesses::fill_in(&all_advice, "stop", running);
+        assert!(!text.contains('{'), "{text}");
+        for (init, phrases) in inits {
+            for phrase in phrases {
+                assert_eq!(text.contains(phrase), init == running, "{running:?}: {phrase}");
+            }
+        }
+    }
 }
 
 #[test]

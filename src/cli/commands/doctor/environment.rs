@@ -7,6 +7,7 @@ use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusRe
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::timing::Timing;
+use quorate_system::init::Init;
 use quorate_system::installation::with_paths;
 
 use crate::terminal::style::{round_trip, span};
@@ -233,9 +234,11 @@ fn uncontained(report: &FactsReport) -> Option<Finding> {
         return None;
     }
     let message = format!("without a control group: {}", report.uncontained.join(", "));
-    let advice = with_paths(
+    let advice = with_paths(if Init::running() == Some(Init::Systemd) {
         "start it as root, in a unit with Delegate=yes, or with systemd-run --user --scope -p \
-         Delegate=yes: hooks.md",
-    );
+         Delegate=yes: hooks.md"
+    } else {
+        "start it as root, with cgroup v2 mounted: hooks.md"
+    });
     Some(Finding::new(Weight::Notice, Code::NoControlGroup, message, advice))
 }

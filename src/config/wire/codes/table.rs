@@ -885,8 +885,8 @@ codes! {
             "A program of quorate run has no control group on this master. If both processes of \
              its run are killed at the same time, the daemon has to find what the program started, \
              and may miss a process.",
-            "Start it as root, or in a unit with Delegate=yes; --contain=require refuses to \
-             start without one. See hooks.md.";
+            "Start it as root, or in a systemd unit with Delegate=yes; --contain=require refuses \
+             to start without one. See hooks.md.";
         SettingIgnored = "setting-ignored":
             "cluster.yaml has a `priority` or a `failback` that has no effect with its `policy`.",
             "Remove the setting, or choose the policy that uses it: quorate edit.";
