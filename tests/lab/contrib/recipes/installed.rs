@@ -317,6 +317,32 @@ fn a_non_root_daemon_creates_its_cluster_from_variables_once_root_writes_node_ya
 }
 
 #[test]
+fn a_running_daemon_is_restarted_as_a_new_user_or_else_stays_root() {
+    for host in INITS.into_iter().filter_map(Host::with) {
+        host.install("").printed();
+        host.create_cluster();
+        host.start();
+
+        host.machine.must("chmod 600 /etc/quorate/node.yaml");
+        host.install("--user quorate --force --wait 3").refused(1, &["is running again"]);
+        host.assert_runs_as("root");
+
+        host.machine.must("chmod 644 /etc/quorate/node.yaml");
+        host.machine.write("etc/quorate/environment", "A= b\n");
+        host.machine.must("chmod 600 /etc/quorate/environment");
+        host.install("--user quorate --force").printed();
+        host.assert_runs_as("quorate");
+
+        // The daemon gets its variables from a file that only root can read.
+        let daemon_pid = host.daemon_pid();
+        host.machine.must(&format!("grep -zx A=b /proc/{daemon_pid}/environ"));
+
+        host.install("--user quorate").printed();
+        assert_eq!(host.daemon_pid(), daemon_pid, "{}", host.init);
+    }
+}
+
+#[test]
 fn a_daemon_that_no_service_manager_started_is_left_alone() {
     let Some(host) = Host::with("openrc") else { return };
     host.install("").printed();
