@@ -15,8 +15,8 @@ const BYTES_MAX: usize = 8192;
 pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     // Reject a command that is written as one string. The hint shows how to write it as a list.
     if let Some(line) = field.as_text() {
-        let words: Vec<_> = field.quotable(line).split_whitespace().map(quoted).collect();
-        let list = format!("write it as a list of arguments: [{}]", words.join(", "));
+        let words = split_words(&field.quotable(line));
+        let list = format!("write it as a list of arguments: {}", render(&words));
         return Err(field.expected("a list").hint(list));
     }
 
@@ -44,6 +44,31 @@ pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     }
 
     Ok(words)
+}
+
+/// Splits at white space outside of quotes, and removes one level of quotes and backslashes.
+pub fn split_words(line: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    // `word` is the word that is being read, or `None` between words. It is an `Option` because an
+    // empty word, written as `""`, must be told apart from no word.
+    let mut word = None::<String>;
+    let mut quote = None;
+    let mut chars = line.chars();
+    while let Some(c) = chars.next() {
+        match (c, quote) {
+            ('\\', _) => word.get_or_insert_default().extend(chars.next()),
+            ('"' | '\'', None) => {
+                quote = Some(c);
+                word.get_or_insert_default();
+            }
+            (_, Some(open)) if c == open => quote = None,
+            (_, None) if c.is_whitespace() => words.extend(word.take()),
+            _ => word.get_or_insert_default().push(c),
+        }
+    }
+
+    words.extend(word);
+    words
 }
 
 /// Renders a command for node.yaml.

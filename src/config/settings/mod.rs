@@ -61,6 +61,7 @@ pub mod yaml;
 pub mod zones;
 
 pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
+pub use command::split_words;
 pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
 pub use error::ConfigError;
 pub use kind::{FileKind, kind_of};

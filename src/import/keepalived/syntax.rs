@@ -9,6 +9,8 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+pub(super) use quorate_config::settings::split_words as words;
+
 /// The maximum nesting depth of includes, of parameters that refer to other parameters, and of
 /// blocks.
 const DEPTH_MAX: usize = 16;
@@ -337,29 +339,4 @@ fn without_comment(line: &str) -> &str {
     }
 
     line.trim_end()
-}
-
-/// Splits at white space outside of quotes, and removes one level of quotes and backslashes.
-pub(super) fn words(line: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    // `word` is the word that is being read, or `None` between words. It is an `Option` because an
-    // empty word, written as `""`, must be told apart from no word.
-    let mut word = None::<String>;
-    let mut quote = None;
-    let mut chars = line.chars();
-    while let Some(c) = chars.next() {
-        match (c, quote) {
-            ('\\', _) => word.get_or_insert_default().extend(chars.next()),
-            ('"' | '\'', None) => {
-                quote = Some(c);
-                word.get_or_insert_default();
-            }
-            (_, Some(open)) if c == open => quote = None,
-            (_, None) if c.is_whitespace() => words.extend(word.take()),
-            _ => word.get_or_insert_default().push(c),
-        }
-    }
-
-    words.extend(word);
-    words
 }

@@ -68,6 +68,10 @@ fn a_hook_command_must_be_a_list_that_starts_with_an_absolute_path() {
     let cases = [
         ("{master: /hooks/m}", "2:17: `master` must be a list, but is text"),
         ("{master: /hooks/m a}", "write it as a list of arguments: [\"/hooks/m\", \"a\"]"),
+        (
+            r#"{master: /m --name "my shop" -x='a "b'}"#,
+            r#"["/m", "--name", "my shop", "-x=a \"b"]"#,
+        ),
         ("{master: []}", "2:17: `master` names no program"),
         ("{master: [hooks/m]}", "2:18: item 1 is `hooks/m`, which is not an absolute path"),
         ("{master: [/hooks/m, 5]}", "2:28: item 2 must be text, but is a number"),
