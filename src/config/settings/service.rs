@@ -385,10 +385,15 @@ fn declared_keys_at(text: &str, problem: &ConfigError) -> Option<String> {
 }
 
 /// Guesses whether `text` is meant as a service file. That is the case if at least half of its keys
-/// are keys of a service, and it lacks the `id` that node.yaml and cluster.yaml have.
+/// are keys of a service or of a step, and it lacks the `id` that node.yaml and cluster.yaml have.
 pub fn is_service_file(text: &str) -> bool {
     let Ok(YamlNode::Table(entries)) = yaml::read(text, "") else { return false };
-    let service_keys = entries.iter().filter(|(key, _)| file().top.has(key)).count();
+    let is_service_key = |key: &str| {
+        // `log` is a key of node.yaml too.
+        spelling::other_names::usual(file().top, None, key).is_some()
+            || (STEP.has(key) && key != "log")
+    };
+    let service_keys = entries.iter().filter(|(key, _)| is_service_key(key)).count();
     service_keys > 0
         && 2 * service_keys >= entries.len()
         && entries.iter().all(|(key, _)| key != "id")

@@ -126,7 +126,7 @@ const PREFERENCE_ADVICE: &str = "to prefer a node, run `quorate set election.pol
 
 const ENVIRONMENT_KEYS: &str = "env environment cwd dir directory workdir working_directory";
 const ENVIRONMENT_ADVICE: &str =
-    "set variables and the directory in a script that starts the program: see leader-election.md";
+    "a step with `command` has the keys `env`, `env_file` and `dir`, as in `run.dir`";
 
 /// Returns the canonical name of the key that the user wrote as `name` in `mapping`. The result can
 /// be a dotted path, such as `expect.status` for `status`.

@@ -153,8 +153,8 @@ fn a_plausible_but_unknown_key_is_rejected_with_the_correct_key() {
         ("systemd: nginx", "`run.unit`"),
         ("openrc: nginx", "`run.unit`"),
         ("command: [/bin/worker]", "`run.command`"),
-        ("env: {A: b}", "in a script"),
-        ("run: {command: [/bin/worker], cwd: /srv}", "in a script"),
+        ("env: {A: b}", "`env_file`"),
+        ("run: {command: [/bin/worker], cwd: /srv}", "`run.dir`"),
         ("fails: 3", "`health.fails` or `check.fails`"),
     ];
     for (text, expected) in guesses {
@@ -206,4 +206,15 @@ fn a_password_in_env_is_masked() {
     let masked = masks::masked_service(text);
     assert!(!masked.contains("hunter2") && masked.contains("orders"), "{masked}");
     assert_eq!(masks::restored_service(&masked, text).as_deref(), Some(text));
+}
+
+#[test]
+fn a_service_file_is_recognized_by_aliases_and_by_misplaced_keys_of_a_step() {
+    for text in ["command: [/w]", "command: /w\nuser: a\nlog: /l", "unit: nginx", "vip: 192.0.2.1"]
+    {
+        assert!(service::is_service_file(text), "{text}");
+    }
+    for text in ["id: a\ncommand: [/w]", "log: {level: debug}", "listen: a:1", "checks: []"] {
+        assert!(!service::is_service_file(text), "{text}");
+    }
 }
