@@ -299,18 +299,18 @@ pub fn add(args: &mut Args) -> Result<Change, UsageError> {
     for wanted in ADD_KEYS {
         let found = pairs.iter().find(|(key, _)| *key == wanted);
         match found {
-            Some(("address", YamlValue::Text(address))) => {
+            Some(("address", Some(YamlValue::Text(address)))) => {
                 let complete = with_default_port(address, PORT_DEFAULT);
                 entries.push((wanted.to_owned(), YamlValue::Text(complete)));
             }
-            Some((key, value)) => entries.push(((*key).to_owned(), value.clone())),
+            Some((key, Some(value))) => entries.push(((*key).to_owned(), value.clone())),
             // The default role is observer, because a new node must not vote before it is up to
             // date.
             None if wanted == "role" => {
                 let observer = names::of_role(MemberRole::Observer).to_owned();
                 entries.push(("role".to_owned(), YamlValue::Word(observer)));
             }
-            None => {}
+            Some((_, None)) | None => {}
         }
     }
 
@@ -321,7 +321,8 @@ pub(super) const SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("NODE", "KEY=VALUE"),
     flags: &[DRY_RUN, TRANSFER, FORCE, WAIT, JSON],
     about: "KEY is address, role (voter, witness, observer) or priority. Comments and\n\
-            order of cluster.yaml are kept. An address without a port keeps the old port.",
+            order of cluster.yaml are kept. An address without a port keeps the old port.\n\
+            `priority=` restores the default.",
     exits: CHANGING,
     examples: "quorate node set alpha priority=150\n\
                quorate node set bravo address=10.0.0.12:9901",
@@ -344,13 +345,13 @@ pub fn set(args: &mut Args) -> Result<Change, UsageError> {
 }
 
 /// Removes all operands but the first from `args`, and parses them as `KEY=VALUE` pairs. Each key
-/// must be in `valid_keys`, and may occur only once.
+/// must be in `valid_keys`, and may occur only once. The value of `priority=` is `None`.
 fn pairs(
     args: &mut Args,
     valid_keys: &[&'static str],
-) -> Result<Vec<(&'static str, YamlValue)>, UsageError> {
+) -> Result<Vec<(&'static str, Option<YamlValue>)>, UsageError> {
     let words = args.operands.split_off(args.operands.len().min(1));
-    let mut pairs: Vec<(&'static str, YamlValue)> = Vec::new();
+    let mut pairs: Vec<(&'static str, Option<YamlValue>)> = Vec::new();
 
     for word in words {
         let word = word.to_string_lossy().into_owned();
@@ -368,7 +369,10 @@ fn pairs(
             return Err(args.error(format!("{key} is given twice")));
         }
 
-        pairs.push((key, value_of(args, key, value)?));
+        // An empty role stays an error: its default would give an observer a vote.
+        let is_removed = *key == "priority" && value.is_empty();
+        let value = if is_removed { None } else { Some(value_of(args, key, value)?) };
+        pairs.push((key, value));
     }
     Ok(pairs)
 }

@@ -58,7 +58,8 @@ pub enum Change {
     /// `node demote`: makes the node an observer.
     Demote(NodeId),
     /// `node set`: sets the given keys in the node's entry.
-    Set(NodeId, Vec<(&'static str, YamlValue)>),
+    /// A key without a value is removed.
+    Set(NodeId, Vec<(&'static str, Option<YamlValue>)>),
     /// `standby`: lets the node be master only if no other node can. The duration is an optional
     /// time limit.
     Standby(NodeId, Option<Duration>),
@@ -428,7 +429,7 @@ impl Change {
     fn keep_port(&mut self, socket: &ResolvedPath) -> Result<(), Failure> {
         let Self::Set(id, keys) = self else { return Ok(()) };
         let address = keys.iter_mut().find(|(key, _)| *key == "address");
-        let Some((_, YamlValue::Text(new))) = address else { return Ok(()) };
+        let Some((_, Some(YamlValue::Text(new)))) = address else { return Ok(()) };
 
         // `Address::parse` requires a port. If it succeeds, there is no port to add.
         if Address::parse(new).is_ok() {
@@ -514,7 +515,7 @@ fn send_address_to_daemon(
     console: &mut Console<'_>,
 ) -> Result<Option<String>, Failure> {
     let Change::Set(id, keys) = change else { return Ok(None) };
-    let address = keys.iter().find_map(|(key, value)| match value {
+    let address = keys.iter().find_map(|(key, value)| match value.as_ref()? {
         YamlValue::Word(address) | YamlValue::Text(address) if *key == "address" => Some(address),
         YamlValue::Word(_) | YamlValue::Text(_) => None,
         YamlValue::Whole(_) | YamlValue::Switch(_) | YamlValue::Table(_) | YamlValue::List(_) => {

@@ -28,7 +28,11 @@ fn node_commands_parse_the_node_its_new_values_and_the_change_flags() {
     let set = [("priority", YamlValue::Whole(7)), ("role", YamlValue::Word("witness".into()))];
     assert_eq!(
         options("node set bravo priority=7 role=witness", node::set),
-        Change::Set(bravo(), set.to_vec())
+        Change::Set(bravo(), set.map(|(key, value)| (key, Some(value))).to_vec())
+    );
+    assert_eq!(
+        options("node set bravo priority=", node::set),
+        Change::Set(bravo(), vec![("priority", None)])
     );
 
     assert_eq!(options("node remove bravo", ChangeFlags::parse), FLAGS);

@@ -30,8 +30,8 @@ pub(super) fn translate(socket: &ResolvedPath, change: &Change) -> Result<Vec<Ya
         Change::Promote(id) => role_edits(id, MemberRole::Voter),
         Change::Demote(id) => role_edits(id, MemberRole::Observer),
         Change::Set(id, keys) => {
-            let set = |(key, value): &(&'static str, YamlValue)| {
-                YamlEdit::of_node(id, key, Some(value.clone()))
+            let set = |(key, value): &(&'static str, Option<YamlValue>)| {
+                YamlEdit::of_node(id, key, value.clone())
             };
             let sets_role = keys.iter().any(|(key, _)| *key == "role");
 

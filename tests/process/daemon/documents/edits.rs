@@ -319,6 +319,7 @@ fn a_repeated_command_succeeds_and_creates_no_new_revision() {
         "maintenance on",
         "maintenance off",
         "node set bravo priority=7",
+        "node set bravo priority=",
         "node demote charlie",
         "node remove charlie",
         "invite --revoke 00000000",
