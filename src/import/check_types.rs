@@ -2,6 +2,7 @@
 //! `Port`.
 
 use std::net::Ipv6Addr;
+use std::num::NonZeroU16;
 
 use super::foreign::is_among;
 use super::urls;
@@ -42,6 +43,39 @@ pub(super) fn is_type(cell: &str) -> bool {
     cell.split_whitespace().all(is_known)
 }
 
+/// Returns `url` with `port`, the value of the port column. Returns `None` if the URL takes no port,
+/// or contradicts that port. A bare host stands for an HTTPS URL.
+pub(super) fn with_port(url: &str, port: &str) -> Option<String> {
+    let port = port.parse::<NonZeroU16>().ok()?.get();
+    if url.contains([' ', '<', '(']) || !urls::is_target(url) {
+        return None;
+    }
+
+    let (scheme, rest) = url.split_once("://").unwrap_or(("https", url));
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    if let (_, Some(own_port)) = split_port(authority.rsplit('@').next()?) {
+        return (own_port.parse() == Ok(port)).then(|| url.to_owned());
+    }
+
+    match (scheme.to_ascii_lowercase().as_str(), port) {
+        ("http", 80) | ("https", 443) => Some(url.to_owned()),
+        ("http", 443) | ("https", 80) => None,
+        ("http" | "https" | "tcp" | "tls", _) => {
+            Some(format!("{scheme}://{authority}:{port}{path}"))
+        }
+        _ => None,
+    }
+}
+
+/// Splits `address` into its host and its port.
+fn split_port(address: &str) -> (&str, Option<&str>) {
+    // A colon starts the port, unless it is part of an IPv6 address without brackets.
+    match address.rsplit_once(':') {
+        Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
+        Some(_) | None => (address, None),
+    }
+}
+
 impl CheckType {
     /// Returns the type that `cell`, a cell of the type column, names.
     pub(super) fn of(cell: &str) -> Self {
@@ -57,7 +91,18 @@ impl CheckType {
         found.map_or(Self::Unknown, |(_, kind)| *kind)
     }
 
-    /// Whether this type takes a port, which the spreadsheet may have in a separate column.
+    /// Returns the type of a row that names none. A bare host with a port such as 5432 is unlikely
+    /// to be a website.
+    pub(super) fn implied_by(target: &str, port: Option<&str>) -> Self {
+        match port.and_then(|port| port.parse::<u16>().ok()) {
+            Some(80) => Self::Http,
+            Some(0 | 443) | None => Self::Web,
+            Some(_) if target.contains(['/', ' ']) => Self::Web,
+            Some(_) => Self::Tcp,
+        }
+    }
+
+    /// Whether the target of this type consists of a host and a port.
     pub(super) fn has_port(self) -> bool {
         matches!(self, Self::Tcp | Self::Tls)
     }
@@ -67,11 +112,7 @@ impl CheckType {
     pub(super) fn url(self, target: &str, port: Option<&str>) -> Result<String, &'static str> {
         let address = urls::name_of(target);
         let address = address.split('/').next().unwrap_or_default();
-        // A colon starts the port, unless it is part of an IPv6 address without brackets.
-        let (host, target_port) = match address.rsplit_once(':') {
-            Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
-            Some(_) | None => (address, None),
-        };
+        let (host, target_port) = split_port(address);
 
         if port.is_some_and(|port| port.parse::<u16>().is_err()) {
             return Err("its port is not one number: write a row for each port");

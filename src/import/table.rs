@@ -307,19 +307,30 @@ impl<'a> UrlTable<'a> {
         let mut unused_columns = Vec::new();
         let mut targets = Vec::new();
         let mut name = String::new();
-        let kind = CheckType::of(self.type_column.map_or("", |it| row.cell(it)));
 
-        let is_port = |column: &usize| is_among(self.heading(*column), "port") && kind.has_port();
-        let port_column = row.filled().find(is_port);
+        let mut port_column = row.filled().find(|column| is_among(self.heading(*column), "port"));
         // A spreadsheet program may have written the port as a decimal number, such as 5432.0.
         let port_number = port_column.map(|it| row.cell(it).trim_end_matches(".0"));
-        let typed_url = match kind.url(row.cell(self.url_column), port_number) {
+        let target = row.cell(self.url_column);
+        let kind = match self.type_column.map_or("", |it| row.cell(it)) {
+            "" => CheckType::implied_by(target, port_number),
+            cell => CheckType::of(cell),
+        };
+
+        let mut typed_url = match kind.url(target, port_number.filter(|_| kind.has_port())) {
             Ok(url) => url,
             Err(why) => {
                 conversion.leave_out("line", &row.line.to_string(), why);
                 return unused_columns;
             }
         };
+        if !kind.has_port() {
+            match port_number.and_then(|port| check_types::with_port(&typed_url, port)) {
+                Some(url) => typed_url = url,
+                // The loop below reports the unused port, and pauses the check.
+                None => port_column = None,
+            }
+        }
         if kind == CheckType::Keyword {
             options.note_lost_evidence("its keyword");
         }

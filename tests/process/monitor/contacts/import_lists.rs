@@ -118,6 +118,27 @@ fn a_row_with_a_type_becomes_the_check_that_it_describes_or_is_left_out() {
 }
 
 #[test]
+fn a_column_of_ports_is_used_without_a_column_of_types() {
+    let table = |row: &str| import(format!("Name,URL,Port\nShop,{row}")).printed();
+    for (row, url) in [
+        ("tcp://db,5432", "tcp://db:5432"),
+        ("tls://[2001:db8::1],993", "tls://[2001:db8::1]:993"),
+        ("db.example,5432", "tcp://db.example:5432"),
+        ("a.example,80", "http://a.example"),
+        ("a.example,443", "a.example"),
+        ("https://a.example/up?at=1:2,8443", "https://a.example:8443/up?at=1:2"),
+        ("http://a.example:81,81", "http://a.example:81"),
+    ] {
+        assert_eq!(table(row), import(format!("Name,URL\nShop,{url}")).printed(), "{row}");
+    }
+
+    // A port that does not fit the URL pauses the check.
+    for row in ["http://a.example:81,82", "https://a.example,80", "a.example,n/a", "ping://a,22"] {
+        assert_has(&table(row), &["paused: true"]);
+    }
+}
+
+#[test]
 fn a_column_of_passwords_is_not_used_for_the_names_of_checks() {
     for heading in ["Password", "Site password", "API key", "Credentials"] {
         let imported = import(format!("URL,{heading}\nhttps://a.example,hunter2"));
