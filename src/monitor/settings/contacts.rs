@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_alerting::config::{CONTACTS_MAX, ContactPolicy};
 use quorate_alerting::record::identity::Definition;
+use quorate_config::settings::duration::parse as parse_duration;
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
@@ -343,6 +344,12 @@ fn zone(field: &Field<'_>) -> Result<String, ConfigError> {
 /// Parses the `heartbeat` key. Returns `None` if the key is absent.
 pub(super) fn heartbeat(document: &Table<'_>) -> Result<Option<Heartbeat>, ConfigError> {
     let Some(field) = document.field(&HEARTBEAT) else { return Ok(None) };
+    if field.as_text().is_some_and(|text| parse_duration(text).is_ok()) {
+        let problem =
+            field.problem("`heartbeat` is the URL of an external service, not a duration");
+        return Err(problem.hint("did you mean `timing.heartbeat` or `heartbeat.every`?"));
+    }
+
     let table = field.table(&HEARTBEAT_KEYS)?;
     let HeartbeatKeys { url, ntfy, every } = HeartbeatKeys::read(&table)?;
 

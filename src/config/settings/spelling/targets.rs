@@ -2,6 +2,7 @@
 //! of the data that a probe sends.
 
 use super::Entries;
+use crate::settings::duration;
 use crate::settings::host_port::HostPort;
 use crate::settings::yaml::YamlNode;
 use crate::wire::http::percent_decoded;
@@ -71,6 +72,10 @@ pub(super) fn url(key: &str, text: &str) -> Option<String> {
         // The URL already has a scheme. It changes only if `unwrapped` has stripped quotes or
         // brackets from it. Otherwise return `None`, which means "unchanged".
         return (bare != text.trim()).then(|| bare.to_owned());
+    }
+    // `0.5s` has a dot, but is no domain name.
+    if bare.contains('.') && duration::parse(bare).is_ok() {
+        return None;
     }
 
     let HostPort { host, port } = HostPort::parse(authority, Some(NO_PORT)).ok()?;

@@ -543,3 +543,12 @@ fn check_builds(small: &[NodeId], old: &str, new: &str) -> Result<(), String> {
     let new = ClusterDocument::committed(new).unwrap();
     voter_support::check_builds(small, &old, &new)
 }
+
+#[test]
+fn a_duration_in_heartbeat_is_refused_with_the_keys_that_take_one() {
+    assert!(monitoring("heartbeat: 1s.example.org").heartbeat.is_some());
+    for value in ["1s", "0.5s"] {
+        let problem = refusal(&format!("{SHOP}heartbeat: {value}\n"));
+        assert!(problem.to_string().contains("`timing.heartbeat`"), "{problem}");
+    }
+}
