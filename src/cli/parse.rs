@@ -1,5 +1,6 @@
 //! The command-line parser. It splits the arguments into command, flags and operands, and passes
-//! them to that command's own parser. It does not access files, sockets or the environment.
+//! them to that command's own parser. It does not access files, sockets or the environment, except
+//! that a hint may look up the init system.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::node::Node;
+use super::polling::eventually;
 
 pub(crate) const SECRET: &str = "00112233445566778899aabbccddeeff";
 
@@ -39,7 +40,9 @@ pub(crate) fn await_one_cluster(cluster: &Cluster) {
     let mut ids = Vec::new();
     for node in &cluster.nodes {
         node.ask(&["wait", "--for", "failover", "--timeout", "90s"]).printed();
-        assert_eq!(node.ask(&["invite", "--list"]).printed(), "");
+        eventually("no invitation is left", || {
+            node.ask(&["invite", "--list"]).printed().is_empty().then_some(())
+        });
         let status: serde_json::Value =
             serde_json::from_str(&node.ask(&["status", "--json"]).printed()).unwrap();
         ids.push(status["cluster_id"].as_str().unwrap().to_owned());

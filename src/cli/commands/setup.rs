@@ -194,9 +194,9 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
             master, for audits.\n\n\
             A node without a state founds a cluster with --peers, creates one alone with\n\
             --cluster, or joins with a token. All nodes of --peers need the same list and\n\
-            the same secret, and wait for each other. Only --log-level applies after the\n\
-            first start. Each flag has a variable, such as $QUORATE_JOIN_FILE for\n\
-            --join-file. See from-flags.md.",
+            the same secret, and wait for each other. Once node.yaml exists, only\n\
+            --log-level overrides it. Each flag has a variable, such as\n\
+            $QUORATE_JOIN_FILE for --join-file. See from-flags.md.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),
         (66, "there is no state yet: run `quorate init` or `quorate join`"),

@@ -82,6 +82,11 @@ fn check_name_syntax(name: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
+/// Whether `value` begins like that of `QUORATE_PEERS`, whose further entries look like assignments.
+fn is_peer_list(value: &[u8]) -> bool {
+    value.contains(&b'=')
+}
+
 struct Scanner<'a> {
     rest: &'a [u8],
     /// The number of the line in which `rest` begins.
@@ -164,7 +169,7 @@ impl Scanner<'_> {
             if is_for_daemon
                 && (self.next_of(b";").is_some()
                     || self.is_before_comment()
-                    || self.is_before_assignment())
+                    || (self.is_before_assignment() && !is_peer_list(&value)))
             {
                 break;
             }

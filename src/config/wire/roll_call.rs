@@ -7,13 +7,15 @@
 
 use std::fmt;
 
-use quorate_protocol::types::{ClusterId, Hash, NodeId};
+use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::types::{Hash, NodeId};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::peer_list::PeerList;
 use crate::wire::proof::SessionNumber;
+use crate::wire::token::Token;
 
 /// The ALPN protocol id of the roll call, including its version.
 pub const PROTOCOL: &[u8] = b"quorate-roll-call/1";
@@ -94,10 +96,12 @@ impl FoundingSecret {
         hmac::verify(&self.0, &prover.message(session), &proof.0).is_ok()
     }
 
-    /// Returns the id and the secret of the invitation with which `cluster` is founded, in the form
-    /// that `Token::new` takes. They are derived rather than stored, so that no crash loses them.
-    pub fn invitation(&self, cluster: ClusterId) -> [u8; 20] {
-        self.derive(&[&b"quorate roll call 1 invite"[..], &cluster.0].concat())
+    /// Returns the token with which `node` joins the cluster of `config`. The token is derived
+    /// rather than stored, so that no crash loses it.
+    pub fn token(&self, config: &ClusterConfig, node: &NodeId) -> Token {
+        let context: &[u8] = b"quorate roll call 1 invite";
+        let message = [context, &config.cluster.0, node.as_str().as_bytes()].concat();
+        Token::new(config, std::slice::from_ref(node), self.derive(&message))
     }
 
     /// Returns the first `N` bytes of the HMAC of `message`.

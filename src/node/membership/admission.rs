@@ -12,7 +12,6 @@ use quorate_config::settings::names;
 use quorate_config::settings::pending_members::{Invite, PendingMembers};
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_config::wire::proof::kept;
-use quorate_config::wire::token::Token;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{Hash, NodeId};
@@ -55,17 +54,16 @@ pub(crate) fn decide_admission(
     body.map(Admission::By).map_err(|error| JoinRefusal::Authenticated(error.to_string()))
 }
 
-/// Returns the token with which the cluster was founded from `roll`, if `node` may still have a use
+/// Returns the token that the secret of `roll` yields for `node`, if the node may still have a use
 /// for it: its invitation is open, or it was admitted and may have missed the answer. The token
 /// grants nothing by itself, because `decide_admission` checks it like any other.
 pub(crate) fn founding_token(document: &Document, roll: &Roll, node: &NodeId) -> Option<String> {
     roll.peers.find(node)?;
-    let config = &document.config;
-    let token = Token::new(config, &[], roll.secret.invitation(config.cluster));
+    let token = roll.secret.token(&document.config, node);
     let secret = kept(token.cluster, token.invite, &token.secret);
 
     let PendingMembers { invites, newcomers } = &ClusterDocument::of(document).pending;
-    let is_invited = invites.iter().any(|it| it.secret == secret && it.name.as_ref() == Some(node));
+    let is_invited = invites.iter().any(|it| it.secret == secret);
     let is_joining = newcomers.iter().any(|it| it.id == *node);
     (is_invited || is_joining).then(|| token.spell())
 }

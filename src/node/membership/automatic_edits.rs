@@ -2,7 +2,8 @@
 //!
 //! The thread promotes new members, updates the addresses of members that have moved, and removes
 //! expired standby and maintenance entries. It maintains the records of revoked keys, of the
-//! programs that usually run on the master, and of jobs. It also dials invited nodes.
+//! programs that usually run on the master, and of jobs. It also dials invited nodes, and
+//! withdraws spent invitations.
 
 use crossbeam_channel::{bounded, select};
 
@@ -12,6 +13,7 @@ use crate::membership::invited_nodes::InvitedNodes;
 use crate::membership::override_expiry::ExpiredOverrides;
 use crate::membership::promotion::Promotions;
 use crate::membership::revocations::Revocations;
+use crate::membership::spent_invitations;
 use crate::workload::jobs::{JobUpkeep, LocalJobs};
 use crate::workload::usual_programs::{ConnectedPrograms, ProgramWatch};
 
@@ -46,6 +48,7 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &L
         let pause = promotions
             .poll(driver, &document, is_in_charge)
             .min(invited.poll(driver, &document))
+            .min(spent_invitations::poll(driver, &document, is_in_charge))
             .min(addresses.poll(driver, &document, is_in_charge))
             .min(overrides.poll(driver, &document, is_in_charge))
             .min(revocations.poll(driver, &document, is_in_charge))

@@ -14,3 +14,4 @@ pub(crate) mod joining_members;
 pub mod key_rotation;
 pub(crate) mod override_expiry;
 pub(crate) mod promotion;
+mod spent_invitations;

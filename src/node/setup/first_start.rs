@@ -158,7 +158,7 @@ fn is_awaited(token: &TokenFrom) -> Result<bool, Failure> {
 
 /// Returns whether there is no token to join with: either none is configured, or its file is still
 /// missing or empty.
-fn lacks_token(token: Option<&TokenFrom>) -> Result<bool, Failure> {
+pub(super) fn lacks_token(token: Option<&TokenFrom>) -> Result<bool, Failure> {
     match token {
         Some(token) => is_awaited(token),
         None => Ok(true),
@@ -200,12 +200,13 @@ fn create_state(paths: Paths, flags: &ServeFlags) -> Result<StateOrigin, Failure
     let plan = || init::adjusted_plan(&options, &|settings| adjust(flags, settings));
 
     // A node considers creating the cluster only if it has no token to join with.
-    if let Some(peers) = flags.peers()?
-        && lacks_token(token.as_ref())?
-    {
-        return gather(&options.paths, plan()?, peers, flags);
-    }
-    if flags.value("cluster").is_some() && lacks_token(token.as_ref())? {
+    if let Some(peers) = flags.peers()? {
+        if lacks_token(token.as_ref())?
+            && let Some(origin) = gather(&options.paths, plan()?, peers, flags)?
+        {
+            return Ok(origin);
+        }
+    } else if flags.value("cluster").is_some() && lacks_token(token.as_ref())? {
         let plan = plan()?;
         match flags.value("founder") {
             // Another node creates the cluster, so this node joins below.
@@ -236,12 +237,13 @@ fn create_state(paths: Paths, flags: &ServeFlags) -> Result<StateOrigin, Failure
 }
 
 /// Checks the other flags against `peers`, and founds the cluster together with those nodes.
+/// Returns `None` if a join token arrives first.
 fn gather(
     paths: &Paths,
     mut plan: InitPlan,
     peers: PeerList,
     flags: &ServeFlags,
-) -> Result<StateOrigin, Failure> {
+) -> Result<Option<StateOrigin>, Failure> {
     if let Some(flag) = ["founder", "invite"].into_iter().find(|it| flags.value(it).is_some()) {
         let why = format!("its first node invites the others: leave out {}", flags.name(flag));
         return Err(flags.invalid("peers", &why));
@@ -278,7 +280,7 @@ fn gather(
     plan.address = Ok(own.address.clone());
 
     let roll = Roll { node, peers, secret: flags.secret()? };
-    gathering::gather(paths, plan, &roll, &cluster_name(flags)?)
+    gathering::gather(paths, plan, &roll, &cluster_name(flags)?, flags.token().as_ref())
 }
 
 /// Joins the cluster, and retries for as long as the token is missing or the failure is temporary.

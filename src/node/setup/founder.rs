@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_config::settings::address::Address;
 use quorate_config::settings::paths::Paths;
-use quorate_config::settings::pending_members::{INVITE_TTL, Invite};
+use quorate_config::settings::pending_members::{INVITE_TTL, Invite, NEVER};
 use quorate_config::settings::yaml_edit;
 use quorate_config::wire::environment::CLUSTER;
 use quorate_config::wire::proof::kept;
@@ -33,9 +33,6 @@ use crate::storage::state_file::STATE_FILE;
 /// The name of the marker file, next to node.yaml, that records that this node has founded a
 /// cluster.
 const MARKER: &str = "founded";
-/// The expiry of the invitations for the nodes of `--peers`. Such a node must be able to join after
-/// an outage of any length, and even if the founder's clock was not set yet.
-const NEVER: &str = "9999-12-31T00:00:00Z";
 
 /// The other nodes that the founder invites.
 pub(super) enum Invited<'a> {
@@ -154,37 +151,42 @@ fn check_unused(directory: &StateDir, marker: &Path) -> Result<(), Failure> {
 
 /// Returns `document` with an invitation for each node in `invited`.
 fn invite(document: &Document, invited: &Invited<'_>) -> Result<Document, Failure> {
-    let (names, secret, until) = match invited {
-        Invited::Named { names, .. } => {
-            (names.clone(), identity::random()?, clock::wall_seconds(INVITE_TTL))
+    let mut edits = Vec::new();
+    match invited {
+        Invited::Named { names, file } => {
+            let token = Token::new(&document.config, names, identity::random()?);
+            write_token(&token, file)?;
+            edits.extend(invitation(&token, clock::wall_seconds(INVITE_TTL)).additions(names));
         }
-        Invited::Listed(Roll { node, peers, secret }) => {
-            let names = peers.without(node).map(|peer| peer.name.clone()).collect();
-            (names, secret.invitation(document.config.cluster), NEVER.to_owned())
+        Invited::Listed(roll) => {
+            for peer in roll.peers.without(&roll.node) {
+                let token = roll.secret.token(&document.config, &peer.name);
+                edits.push(invitation(&token, NEVER.to_owned()).addition());
+            }
         }
-    };
+    }
 
-    let token = Token::new(&document.config, &names, secret);
-    let invite = Invite {
+    let text = yaml_edit::write(&document.body, &edits)
+        .map_err(|why| Failure::new(Exit::Config, why.to_string()))?;
+    init::founding_document(&text, "cluster.yaml")
+}
+
+fn invitation(token: &Token, until: String) -> Invite {
+    Invite {
         id: token.invite.to_string(),
         role: MemberRole::Voter,
         until,
         secret: kept(token.cluster, token.invite, &token.secret),
-        name: None,
+        name: token.name.clone(),
         address: None,
         is_manual: false,
-    };
-
-    let text = yaml_edit::write(&document.body, &invite.additions(&names))
-        .map_err(|why| Failure::new(Exit::Config, why.to_string()))?;
-
-    if let Invited::Named { file, .. } = invited {
-        let line = format!("{}\n", token.spell());
-        atomic_file::replace(file, line.as_bytes(), atomic_file::SECRET).map_err(|error| {
-            let what = format!("cannot write the token to {}", file.display());
-            Failure::of_system(Exit::CannotCreate, &what, &error)
-        })?;
     }
+}
 
-    init::founding_document(&text, "cluster.yaml")
+fn write_token(token: &Token, file: &Path) -> Result<(), Failure> {
+    let line = format!("{}\n", token.spell());
+    atomic_file::replace(file, line.as_bytes(), atomic_file::SECRET).map_err(|error| {
+        let what = format!("cannot write the token to {}", file.display());
+        Failure::of_system(Exit::CannotCreate, &what, &error)
+    })
 }

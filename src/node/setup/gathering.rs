@@ -24,6 +24,7 @@ use quorate_config::settings::peer_list::ListedPeer;
 use quorate_config::wire::codec::quoted;
 use quorate_config::wire::roll_call::Attendance;
 use quorate_config::wire::token::TokenFrom;
+use quorate_protocol::types::NodeId;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
 use rustls::ClientConfig;
@@ -31,7 +32,7 @@ use rustls::ClientConfig;
 use self::waiting_room::WaitingRoom;
 use crate::network::roll_call::{Roll, RollOutcome};
 use crate::network::tls::{self, Keys};
-use crate::setup::first_start::{StateOrigin, has_state, retry_reason};
+use crate::setup::first_start::{StateOrigin, has_state, lacks_token, retry_reason};
 use crate::setup::founder::{self, Invited};
 use crate::setup::init::{self, InitPlan};
 use crate::setup::join;
@@ -48,12 +49,15 @@ enum RoundResult {
 
 /// Waits for the other nodes of `roll`, and then creates or joins the cluster. If this node is the
 /// founder, the cluster gets the name `cluster`.
+///
+/// Returns `None` if an ordinary join token arrives in `token` first.
 pub(super) fn gather(
     paths: &Paths,
     plan: InitPlan,
     roll: &Roll,
     cluster: &str,
-) -> Result<StateOrigin, Failure> {
+    token: Option<&TokenFrom>,
+) -> Result<Option<StateOrigin>, Failure> {
     let keys = Keys::generate(&roll.node);
     let config =
         tls::calling_roll(&keys).map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
@@ -61,15 +65,23 @@ pub(super) fn gather(
 
     // The state directory is not locked meanwhile, so `quorate join` may create the state too.
     while !has_state(paths)? {
+        if !lacks_token(token)? {
+            return Ok(None);
+        }
+
         let reason = match call_roll(roll, &plan, &config, &room) {
             RoundResult::Found => {
                 founder::found(paths, plan, cluster, Some(Invited::Listed(roll)))?;
-                return Ok(StateOrigin::FirstStart);
+                return Ok(Some(StateOrigin::FirstStart));
             }
             RoundResult::Join(token) => {
                 let token = join::read_token(&TokenFrom::Word(token))?;
                 match join::join_as_planned(paths, &plan, &token, Duration::ZERO) {
-                    Ok(_) => return Ok(StateOrigin::FirstStart),
+                    Ok(_) => return Ok(Some(StateOrigin::FirstStart)),
+                    Err(Failure { exit: Exit::No, message }) => {
+                        let message = format!("{message}. {}", way_back(&roll.node, "a member"));
+                        return Err(Failure::new(Exit::Config, message));
+                    }
                     Err(failure) => retry_reason(failure)?,
                 }
             }
@@ -79,7 +91,7 @@ pub(super) fn gather(
         room.report(&reason);
         pause(join::ROUND_EVERY);
     }
-    Ok(StateOrigin::Disk)
+    Ok(Some(StateOrigin::Disk))
 }
 
 /// Asks each other node once. No answer counts beyond its own round.
@@ -117,11 +129,8 @@ fn call_roll(
     let node = &roll.node;
     let obstacles = obstacles.join("; ");
     if let Some(member) = member {
-        RoundResult::Wait(format!(
-            "{obstacles}. No second cluster is created. If {node} has lost its state, run `quorate \
-             node remove {node}` and `quorate invite --name {node}` on {member}, and restart \
-             {node} with the token in QUORATE_JOIN"
-        ))
+        let way_back = way_back(node, member.as_str());
+        RoundResult::Wait(format!("{obstacles}. No second cluster is created. {way_back}"))
     } else if !obstacles.is_empty() {
         RoundResult::Wait(obstacles)
     } else if node == founder {
@@ -129,6 +138,15 @@ fn call_roll(
     } else {
         RoundResult::Wait(format!("{founder} has not created it yet; its status says why"))
     }
+}
+
+/// Returns the advice for `node`, which the cluster of `member` does not admit with the secret.
+fn way_back(node: &NodeId, member: &str) -> String {
+    format!(
+        "If {node} has lost its state, run `quorate node remove {node}` and `quorate invite --name \
+         {node}` on {member}, and restart {node} with the token in QUORATE_JOIN. If that cluster \
+         has no master, see disaster.md, or start over as in faq.md"
+    )
 }
 
 /// Returns why `peer` keeps the cluster from being founded, or `None` if that node is ready.

@@ -70,7 +70,9 @@ impl ServeFlags {
 
         let (origin, text) = if let Some(file) = self.value("secret-file") {
             let text = config_files::read_if_there(Path::new(&file))?.ok_or_else(|| {
-                Failure::new(Exit::NoInput, format!("the secret file {file} does not exist"))
+                // The path is not shown, because it may be the secret itself, given by mistake.
+                let flag = self.name("secret-file");
+                Failure::new(Exit::NoInput, format!("the file that {flag} names does not exist"))
             })?;
             (file, text)
         } else if let Some(text) = variable(SECRET) {

@@ -83,10 +83,12 @@ fn the_second_node_that_wants_the_default_http_port_reports_a_notice() {
     let addresses = ["127.0.0.1:9001", "127.0.0.1:9002"].map(str::to_owned);
     let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).found();
     for node in &cluster.nodes {
-        let text = format!("id: {}\nlisten: {}\n", node.name, node.listen);
-        fs::write(node.home.join("node.yaml"), text).unwrap();
+        let path = node.home.join("node.yaml");
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace("\nhttp:", "\n# http:"))
+            .unwrap();
     }
     cluster.start();
+    cluster.await_settled();
 
     let finding = cluster.until("a node has no HTTP port", |view| {
         view["bravo"].as_ref()?.findings.iter().find(|it| it.id.starts_with("http-port")).cloned()

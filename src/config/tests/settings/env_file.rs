@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-use quorate_config::settings::env_file::parse;
+use quorate_config::settings::env_file::{parse, parse_for_daemon};
 
 #[test]
 fn a_value_is_unquoted_but_never_expanded() {
@@ -47,4 +47,12 @@ fn a_doubtful_line_is_reported_by_its_number_and_never_quoted() {
     assert_eq!(names, ["A", "D"]);
     assert_eq!(lines, [3, 4, 5, 6, 7, 8]);
     assert!(!format!("{:?}", file.warnings).contains("hunter2"));
+}
+
+#[test]
+fn a_list_of_peers_with_spaces_is_one_value() {
+    let text = b"QUORATE_PEERS=a=10.0.0.1, b=10.0.0.2 c=10.0.0.3\n";
+    let file = parse_for_daemon(text.to_vec());
+    let list = "a=10.0.0.1, b=10.0.0.2 c=10.0.0.3";
+    assert_eq!(file.variables, [("QUORATE_PEERS".to_owned(), list.into())]);
 }

@@ -109,6 +109,7 @@ impl Drop for WaitingRoom {
     }
 }
 
+/// The health check of the OpenRC script recognizes this sentence.
 fn status(roll: &Roll, reason: &str) -> String {
     format!("{} is waiting for its cluster: {reason}", roll.node)
 }

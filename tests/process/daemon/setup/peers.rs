@@ -1,6 +1,7 @@
 //! Tests of `quorate serve --peers`, with which nodes found a cluster from a list and a secret.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt;
 
 use rustix::process::Signal;
 
@@ -79,15 +80,37 @@ fn a_node_that_has_lost_its_state_needs_a_new_invitation() {
         // The name is free and invited, but the secret does not claim it a second time.
         let node = cluster.node(name);
         wipe(node);
+        let token_file = node.home.join("token");
+        node.prefix.push(format!("QUORATE_JOIN_FILE={}", token_file.display()));
         node.start();
         await_reason(node, "is a member of cluster quorate already");
         await_reason(node, &format!("`quorate invite --name {name}`"));
 
-        node.end(Signal::TERM);
-        node.prefix.push(format!("QUORATE_JOIN={token}"));
-        node.start();
+        fs::write(token_file, token).unwrap();
         await_one_cluster(&cluster);
     }
+}
+
+#[test]
+fn the_invitation_of_a_listed_node_is_withdrawn_if_it_joins_with_another_token() {
+    let mut cluster = listed(3);
+    // charlie answers the roll call, but cannot create its state in a directory that others may write.
+    let state = cluster.node("charlie").state();
+    fs::create_dir(&state).unwrap();
+    fs::set_permissions(&state, Permissions::from_mode(0o777)).unwrap();
+    cluster.node("alpha").start();
+    cluster.node("bravo").start();
+    cluster.node("charlie").fail_to_start().refused(77, &["can be written by others"]);
+
+    let alpha = cluster.node("alpha");
+    alpha.ask(&["wait", "--for", "node=bravo"]).printed();
+    assert!(alpha.ask(&["invite", "--list"]).printed().contains("charlie"));
+    let token = alpha.ask(&["invite"]).printed();
+    let charlie = cluster.node("charlie");
+    wipe(charlie);
+    charlie.prefix.push(format!("QUORATE_JOIN={token}"));
+    charlie.start();
+    await_one_cluster(&cluster);
 }
 
 #[test]
