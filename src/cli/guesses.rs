@@ -44,6 +44,7 @@ pub static GUESSES: &[Guess] = &[
          After you have edited a service file: {reload}",
     ),
     guess("reload, config reload", "To reload the daemon: {reload}"),
+    guess("serve --secret", "Put the secret into QUORATE_SECRET, or use --secret-file"),
     guess("daemon|agent|server", "To run the daemon: quorate serve"),
     guess(
         "log|logs|tail|journal|audit, service|node log|logs|tail",

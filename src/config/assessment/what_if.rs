@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::connectivity::Connectivity;
 use crate::settings::names;
-use crate::wire::control::{RankingReport, RelayReport, StatusReport};
+use crate::wire::control::{LinkState, RankingReport, RelayReport, StatusReport};
 
 /// The consequence of one failure.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -133,7 +133,18 @@ pub fn is_ready_for_failover(status: &StatusReport) -> bool {
     let Some(mut model) = Model::of(status, &connectivity, 0) else { return false };
 
     for peer in &status.peers {
-        if peer.vote_ready != Some(true) || peer.position.as_ref() != Some(&status.committed) {
+        // A dead peer counts as heard for `dead_after`, but its connection may be closed already.
+        let is_connected = peer.link_state == LinkState::Connected;
+        let is_lost_master = peer.id == model.master && !is_connected;
+        // A promotion needs all voters, so it could not be completed after the failover.
+        let is_being_promoted =
+            is_connected && status.newcomers.iter().any(|it| it.id == peer.id && it.approved);
+        if is_lost_master || is_being_promoted {
+            return false;
+        }
+
+        let is_current = peer.position.as_ref() == Some(&status.committed);
+        if !is_connected || !is_current || peer.vote_ready != Some(true) {
             model.unable_to_vote.push(&peer.id);
         }
     }

@@ -153,7 +153,7 @@ impl Paths {
         Self {
             config: system(SYSTEM_CONFIG),
             state_dir: system(SYSTEM_STATE_DIR),
-            socket: system(SYSTEM_SOCKET),
+            socket: ResolvedPath { named_files: self.socket.named_files, ..system(SYSTEM_SOCKET) },
         }
     }
 
@@ -168,13 +168,13 @@ impl Paths {
     /// default paths.
     fn has_own_node(&self, exists: &dyn Fn(&Path) -> bool) -> bool {
         // A user without a home directory gets the system-wide paths as defaults. Files at those
-        // paths belong to the system's node, so never count them as the user's own.
+        // paths belong to the system's node, so never count them as the user's own, even if the
+        // user has named them.
         let is_system =
             |path: &Path| [SYSTEM_CONFIG, SYSTEM_STATE_DIR].map(Path::new).contains(&path);
         let is_own = |resolved: &ResolvedPath| {
-            let has_own_file = exists(&resolved.path) && !is_system(&resolved.path);
             let is_explicit = !resolved.origin.starts_with(DEFAULT_ORIGIN_PREFIX);
-            has_own_file || is_explicit
+            (is_explicit || exists(&resolved.path)) && !is_system(&resolved.path)
         };
 
         [&self.socket, &self.config, &self.state_dir].into_iter().any(is_own)

@@ -100,7 +100,10 @@ fn runner_finding(
     match &state.last_report {
         None if state.abandoned_steps.is_none() => {
             let message = format!("on {node}, {NO_RUNNER}");
-            let advice = format!("start the service quorate-services on {node}, or read its log");
+            let advice = format!(
+                "start the service quorate-services on {node}, or read its log; without \
+                 that service, read the daemon's log"
+            );
             Some(Finding::fault(Code::RunnerDown, message, advice))
         }
         // A service that has failed to stop gets a finding of its own, so do not add one for the

@@ -308,7 +308,10 @@ impl Services {
         } else if state.is_attached {
             Err("the service runner has not read the files in time: read its log".into())
         } else {
-            Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log"))
+            Err(format!(
+                "{NO_RUNNER}: start the service quorate-services, or read its log; without that \
+                 service, read the daemon's log"
+            ))
         }
     }
 

@@ -122,6 +122,10 @@ fn a_user_without_a_node_connects_to_the_system_daemon_by_default() {
     assert_resolved(&paths.config, "/etc/quorate/node.yaml", fallback_origin);
     assert_resolved(&paths.state_dir, "/var/lib/quorate", fallback_origin);
 
+    let named = client_paths(&[("QUORATE_CONFIG", "/etc/quorate/node.yaml")], &[system]);
+    assert_resolved(&named.socket, system, fallback_origin);
+    assert!(named.socket.named_files.is_some());
+
     // The client does not fall back to the system's socket in three cases: the user's own socket
     // exists, the system's socket is missing, or the user has chosen a socket explicitly.
     let own = "/tmp/quorate-1000/quorate.sock";

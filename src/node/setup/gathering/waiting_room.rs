@@ -109,7 +109,7 @@ impl Drop for WaitingRoom {
     }
 }
 
-/// The health check of the OpenRC script recognizes this sentence.
+/// `contrib/install` and the scripts for OpenRC and runit recognize this sentence.
 fn status(roll: &Roll, reason: &str) -> String {
     format!("{} is waiting for its cluster: {reason}", roll.node)
 }
@@ -174,11 +174,13 @@ impl WaitingNode {
     fn answer_peer(&self, stream: Arc<TcpStream>) -> Option<()> {
         let deadline = Deadline::after(HANDSHAKE_LIMIT);
         let mut session = Session::called(stream, &self.tls, deadline).ok()?;
-        let key = pin_of(&session.handshake(deadline).ok()?).ok()?;
+        // Members dial this node as soon as it is admitted. They must not see the temporary key,
+        // which they would report as a wrong key.
         if !session.is_for_roll_call() || has_state(&self.paths).ok()? {
             return None;
         }
 
+        let key = pin_of(&session.handshake(deadline).ok()?).ok()?;
         let reaches_founder = *lock(&self.founder_key) == Some(key);
         let respondent = Respondent::Waiting { roll: &self.roll, reaches_founder };
         roll_call::answer(session, &respondent, deadline).ok()

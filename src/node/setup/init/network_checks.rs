@@ -150,8 +150,8 @@ pub(crate) fn check_port(settings: &NodeSettings) -> Result<(), Failure> {
     }
 
     let message = format!(
-        "nothing was changed: cannot listen on {listen}: {why}. Stop what uses that port, or \
-         choose another with --advertise ADDRESS:PORT"
+        "nothing was changed: cannot listen on {listen}: {why}. Stop what uses that port, such as \
+         a quorate that waits for its peers, or choose another with --advertise ADDRESS:PORT"
     );
     Err(Failure::new(Exit::CannotCreate, message))
 }

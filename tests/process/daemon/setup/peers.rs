@@ -3,8 +3,10 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
+use quorate_config::wire::control::LinkState;
 use rustix::process::Signal;
 
+use crate::support::cluster::{Cluster, report};
 use crate::support::command::{QUORATE, Running, run};
 use crate::support::listed_nodes::{SECRET, await_one_cluster, list_of, listed, wipe};
 use crate::support::node::Node;
@@ -54,7 +56,7 @@ fn no_cluster_is_created_until_every_peer_has_the_secret_the_list_and_its_name()
     await_one_cluster(&cluster);
     for log in cluster.nodes.iter().map(Node::log) {
         assert!(
-            !log.contains(SECRET) && !log.contains("ignored") && !log.contains("HTTP"),
+            ![SECRET, "ignored", "HTTP", "wrong key"].iter().any(|text| log.contains(text)),
             "{log}"
         );
     }
@@ -111,6 +113,27 @@ fn the_invitation_of_a_listed_node_is_withdrawn_if_it_joins_with_another_token()
     charlie.prefix.push(format!("QUORATE_JOIN={token}"));
     charlie.start();
     await_one_cluster(&cluster);
+}
+
+#[test]
+fn no_failover_is_expected_once_the_connection_to_a_killed_node_has_closed() {
+    let mut cluster = Cluster::of(3);
+    let (master, _) = cluster.await_settled();
+    let names = ["alpha", "bravo", "charlie"];
+    let followers: Vec<&str> = names.into_iter().filter(|name| *name != master).collect();
+
+    for killed in [followers[0], &master] {
+        cluster.node(followers[1]).ask(&["wait", "--for", "failover"]).printed();
+        cluster.node(killed).end(Signal::KILL);
+        cluster.until("the connection has closed", |view| {
+            let peer = report(view, followers[1])?.peers.iter().find(|it| it.id == killed)?;
+            (peer.link_state != LinkState::Connected).then_some(())
+        });
+
+        let wait = ["wait", "--for", "failover", "--timeout", "0s"];
+        cluster.node(followers[1]).ask(&wait).refused(124, &["timed out"]);
+        cluster.node(killed).start();
+    }
 }
 
 #[test]
