@@ -193,6 +193,20 @@ fn a_program_waits_for_the_founding_and_does_not_inherit_the_secret() {
 }
 
 #[test]
+fn the_log_level_of_the_flag_overrides_node_yaml_also_after_a_reload() {
+    let mut cluster = Cluster::founded(1);
+    let alpha = cluster.node("alpha");
+    alpha.more = "log: {level: error}\n".to_owned();
+    alpha.write_node_yaml();
+    let log = File::create(alpha.home.join("log")).unwrap();
+    let daemon = alpha.start_words(&["serve", "--log-level", "info"], log);
+
+    eventually("the start is logged", || alpha.log().contains("serving").then_some(()));
+    daemon.signal(Signal::HUP);
+    eventually("the reload is logged", || alpha.log().contains("reloaded").then_some(()));
+}
+
+#[test]
 fn flags_override_their_variables_and_mistakes_leave_no_files() {
     let cluster = listed(2);
     let alpha = &cluster.nodes[0];
