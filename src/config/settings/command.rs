@@ -5,13 +5,15 @@
 
 use super::error::ConfigError;
 use super::reader::Field;
+use super::service::{self, OWN_PROGRAM};
 
 /// The maximum number of words in a command, including the program.
 const WORDS_MAX: usize = 64;
 /// The maximum total length of the words in a command, in bytes.
 const BYTES_MAX: usize = 8192;
 
-/// Parses a command into its words. The first word must be the absolute path of the program.
+/// Parses a command into its words. The first word must be the absolute path of the program, or,
+/// in a service file, `OWN_PROGRAM`.
 pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     // Reject a command that is written as one string. The hint shows how to write it as a list.
     if let Some(line) = field.as_text() {
@@ -27,7 +29,10 @@ pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
             "write its absolute path and its arguments: [/usr/local/bin/program, --argument]";
         return Err(field.problem(message).hint(hint));
     };
-    program.absolute_path()?;
+    let is_own = program.as_text() == Some(OWN_PROGRAM) && field.is_below(service::file().top);
+    if !is_own {
+        program.absolute_path()?;
+    }
 
     if items.len() > WORDS_MAX {
         return Err(field.problem(format!("{} has more than {WORDS_MAX} arguments", field.name())));

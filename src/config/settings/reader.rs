@@ -239,6 +239,11 @@ impl<'a> Field<'a> {
         self.source.problem_at(&self.path, self.without_secrets(message.into()))
     }
 
+    /// Returns whether this value is in a file whose top level is declared by `top`.
+    pub(super) fn is_below(&self, top: &Mapping) -> bool {
+        self.source.top.get().names() == top.names()
+    }
+
     /// Returns the name of this value in error messages: its key, or its position in a list.
     pub fn name(&self) -> String {
         match self.path.last() {

@@ -31,6 +31,8 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
     begins with a letter or digit";
 /// The key of cluster.yaml that lists the stopped services.
 pub const STOPPED_KEY: &str = "stopped_services";
+/// The name by which a command of a service file runs quorate itself, wherever it is installed.
+pub const OWN_PROGRAM: &str = "quorate";
 const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
@@ -43,7 +45,8 @@ const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 pub const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
-            service add` writes it. The file must be writable by root only. See services.md.",
+            service add` writes it. The file must be writable by root only. A command may name \
+            `quorate` without a path, which runs the service runner's own program. See services.md.",
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
               run: {unit: nginx}\n\
               check: {tcp: \"127.0.0.1:80\"}\n\

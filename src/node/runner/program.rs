@@ -12,6 +12,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
+use quorate_config::settings::service::OWN_PROGRAM;
 use quorate_config::settings::users;
 use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
@@ -58,7 +59,7 @@ pub(super) fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
     child_limits::spare_no_longer();
     umask(Mode::WGRP | Mode::WOTH);
 
-    let mut command = Command::new(program);
+    let mut command = Command::new(if program == OWN_PROGRAM { helper::PROGRAM } else { program });
     command.args(arguments);
     match prepare(user, program, &mut command) {
         Ok(()) => format!("cannot start {program}: {}", command.exec()),
@@ -203,6 +204,11 @@ pub(super) fn owners_for(uid: u32) -> Owners {
 
 /// Checks that `program` exists, and that only `owners` can modify it.
 pub(super) fn trusted(program: &str, owners: Owners) -> Result<(), String> {
+    // The runner is that program already.
+    if program == OWN_PROGRAM {
+        return Ok(());
+    }
+
     // A missing program with a space in its name is probably a command line that was written as one
     // string.
     if program.contains(' ') && !Path::new(program).exists() {

@@ -1,7 +1,7 @@
 //! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
 use quorate_config::settings::service::{self, Service, Step};
-use quorate_config::settings::{masks, service_edit};
+use quorate_config::settings::{masks, node, service_edit};
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 
 fn parse(text: &str) -> Service {
@@ -30,6 +30,18 @@ fn an_address_without_a_prefix_length_gets_32_or_128() {
 
     let last = &service.addresses[2];
     assert_eq!((last.interface.as_deref(), last.label.as_deref()), (Some("eth1"), Some("eth1:a")));
+}
+
+#[test]
+fn only_a_service_file_may_name_quorate_without_a_path() {
+    let text = "health: {command: [quorate, version]}\n";
+    parse(&set(text, &["run.start=quorate version"]));
+
+    let other_program = service::parse("web", "health: {command: [sh]}", "web.yaml").unwrap_err();
+    let other_file = node::parse(&format!("id: alpha\n{text}"), "node.yaml").unwrap_err();
+    for error in [other_program, other_file] {
+        assert!(error.to_string().contains("absolute"), "{error}");
+    }
 }
 
 #[test]

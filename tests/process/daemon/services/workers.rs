@@ -39,6 +39,16 @@ fn events(scene: &ServiceCluster) -> String {
     scene.node(0).ask(&["events", "--json"]).printed()
 }
 
+#[test]
+fn steps_and_probes_run_quorate_itself_without_a_path() {
+    let text = "health: {command: [quorate, fence-check, PLACE/probed, '7']}\n\
+                run: [{start: [quorate, version]}, {command: [quorate, version], log: PLACE/output}]";
+    let scene = with_worker("", text);
+
+    assert!(output(&scene, 1).contains(env!("CARGO_PKG_VERSION")));
+    eventually("the probe has run", || scene.file("probed").exists().then_some(()));
+}
+
 /// R299
 #[test]
 fn each_start_reads_the_variables_again_and_only_the_program_gets_them() {
