@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from .inits import INITS
 from .machines import Machine, network
 from .process import ROOT, fail, until
 
@@ -118,8 +119,10 @@ class Host(Installation):
 
 
 @contextlib.contextmanager
-def hosts_with_disks(program: Path, variables: dict[str, str], logs: str) -> Iterator[tuple[list[Host], Machine]]:
-    """Three hosts with systemd that can be switched off and on, and a machine for clients, at 192.0.2.1 and so on.
+def hosts_with_disks(
+    program: Path, variables: dict[str, str], logs: str, init: str = "systemd"
+) -> Iterator[tuple[list[Host], Machine]]:
+    """Three hosts that can be switched off and on, and a machine for clients, at 192.0.2.1 and so on.
     After a failure, each host prints its status and runs the command `logs`."""
     *machines, outside = network(len(NAMES) + 1)
     for machine in [*machines, outside]:
@@ -128,7 +131,7 @@ def hosts_with_disks(program: Path, variables: dict[str, str], logs: str) -> Ite
         found = []
         for name, machine in zip(NAMES, machines):
             disk = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
-            found.append(Host(name, machine, "systemd", {"QUORATE_LAB_DISK": disk, **variables}, [ROOT, program.parent]))
+            found.append(Host(name, machine, init, {"QUORATE_LAB_DISK": disk, **variables}, [ROOT, program.parent]))
             stack.callback(found[-1].power_off)
         try:
             yield found, outside
@@ -140,7 +143,7 @@ def hosts_with_disks(program: Path, variables: dict[str, str], logs: str) -> Ite
 
 
 def form_cluster(hosts: list[Host], servers: list[Host], program: str) -> None:
-    """Installs quorate on hosts with systemd, at 192.0.2.1 and so on. Those that are not `servers` are witnesses."""
+    """Installs quorate on hosts, at 192.0.2.1 and so on. Those that are not `servers` are witnesses."""
     for number, host in enumerate(hosts, 1):
         host.do(f"{ROOT}/contrib/install --binary {program}")
         own = f"--name {host.name} --advertise 192.0.2.{number}:9901"
@@ -149,7 +152,7 @@ def form_cluster(hosts: list[Host], servers: list[Host], program: str) -> None:
         else:
             token = hosts[0].ask("invite" if host in servers else "invite --role witness").strip()
             host.do(f"echo {token} | quorate join - {own}")
-        host.do("systemctl enable --now quorate")
+        host.do(INITS[host.kind].enable.format("quorate"))
     settled(hosts)
 
 
