@@ -1,17 +1,17 @@
 # Redis or Valkey with replicas: /usr/local/share/doc/quorate/redis.md
 run:
-  start: [/usr/local/bin/quorate-redis, promote, /etc/quorate/redis.conf]
-  stop: [/usr/local/bin/quorate-redis, demote, /etc/quorate/redis.conf]
+  start: [quorate, redis, promote, /etc/quorate/redis.conf]
+  stop: [quorate, redis, demote, /etc/quorate/redis.conf]
   timeout: 15m  # includes loading the data
 backup:
-  start: [/usr/local/bin/quorate-redis, follow, /etc/quorate/redis.conf]
-  check: [/usr/local/bin/quorate-redis, check-replica, /etc/quorate/redis.conf]
+  start: [quorate, redis, follow, /etc/quorate/redis.conf]
+  check: [quorate, redis, check-replica, /etc/quorate/redis.conf]
   timeout: 15m  # includes a full copy
 check:
   # Slower than `health`, so that a restarted primary hands over before its service counts as failed.
-  - {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 20s, fails: 4}
-  - {command: [/usr/local/bin/quorate-redis, check-limits, /etc/quorate/redis.conf], every: 5s, timeout: 40s, rises: 1, on_fail: down}
+  - {command: [quorate, redis, check-primary, /etc/quorate/redis.conf], timeout: 20s, fails: 4}
+  - {command: [quorate, redis, check-limits, /etc/quorate/redis.conf], every: 5s, timeout: 40s, rises: 1, on_fail: down}
 health:
-  - {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 20s}
-  - {command: [/usr/local/bin/quorate-redis, audit, /etc/quorate/redis.conf], every: 5s, timeout: 20s, on_fail: alert}
-position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf], interval: 1s, timeout: 10s}
+  - {command: [quorate, redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 20s}
+  - {command: [quorate, redis, audit, /etc/quorate/redis.conf], every: 5s, timeout: 20s, on_fail: alert}
+position: {command: [quorate, redis, position, /etc/quorate/redis.conf], interval: 1s, timeout: 10s}

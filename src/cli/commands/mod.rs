@@ -24,6 +24,7 @@ pub mod node;
 pub mod operator;
 mod program;
 mod recovery;
+pub(crate) mod redis;
 pub mod run;
 pub mod services;
 mod service_pull;
@@ -139,6 +140,7 @@ static COMMANDS: &[CommandSpec] = &[
     jobs::LIST,
     jobs::SHOW,
     jobs::FORGET,
+    redis::REDIS,
     status::STATUS,
     status::IS_MASTER,
     status::HAS_QUORUM,

@@ -14,6 +14,7 @@ mod fencing_terms;
 mod history;
 mod merge;
 mod plan;
+mod redis;
 mod render;
 mod screens;
 mod service_start;

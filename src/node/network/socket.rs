@@ -88,7 +88,7 @@ pub(crate) fn set_user_timeout(socket: &TcpStream, user_timeout: Duration) -> io
 }
 
 /// Returns a short message for a common socket error, or the system's message for any other error.
-pub(crate) fn in_words(error: &io::Error) -> String {
+pub fn in_words(error: &io::Error) -> String {
     use io::ErrorKind as Kind;
     let messages = [
         (Kind::ConnectionRefused, "connection refused"),

@@ -15,7 +15,7 @@ use crate::network::socket::resolved;
 /// Probes one TCP target. The host name is resolved by getaddrinfo(3), which has no timeout and
 /// therefore runs on a separate thread.
 #[derive(Debug, Default)]
-pub(crate) struct TcpConnector {
+pub struct TcpConnector {
     /// A name lookup that an earlier probe started and stopped waiting for. The next probe waits
     /// for this lookup instead of starting another one.
     lookup: Option<Receiver<io::Result<Vec<SocketAddr>>>>,
@@ -23,11 +23,20 @@ pub(crate) struct TcpConnector {
 
 impl TcpConnector {
     pub(crate) fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
+        self.open(target, deadline).map(|_| "connected".into())
+    }
+
+    /// Connects to `target`, and returns a non-blocking socket.
+    pub fn open(
+        &mut self,
+        target: &HostPort,
+        deadline: Deadline,
+    ) -> Result<TcpStream, ClientError> {
         let addresses = match target.host.parse() {
             Ok(ip) => vec![SocketAddr::new(ip, target.port)],
             Err(_) => self.resolve(target, deadline)?,
         };
-        connect(&addresses, deadline).map(|_| "connected".into())
+        connect(&addresses, deadline).map(|(_, socket)| socket)
     }
 
     fn resolve(

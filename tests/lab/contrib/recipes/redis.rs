@@ -1,12 +1,17 @@
 //! Tests the recipe in contrib/redis by running the commands of its page on machines with systemd.
 //!
 //! The script tests/tools/lab/redis runs the scenarios. It can inject more faults than are used
-//! here.
+//! here. The other tests run single tasks of `quorate redis` against one server.
+
+use std::fs::{self, File};
+
+use rustix::process::Signal;
 
 use super::inits::Machine;
-use crate::lab::support::network::require;
+use super::{Bench, eventually};
+use crate::lab::support::network::{Holder, require};
 use crate::lab::support::weights;
-use crate::support::command::{QUORATE, run};
+use crate::support::command::{Outcome, QUORATE, Running, must, run};
 use crate::support::load::await_room;
 
 #[test]
@@ -21,4 +26,95 @@ fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_write
     let faults = ["restarted_replica", "empty_primary", "outdated_copy", "failed_snapshot"];
     let printed = run(&[], [script, QUORATE, "two"].into_iter().chain(faults)).printed();
     assert!(printed.contains("ok: 4 faults"), "{printed}");
+}
+
+/// A server as redis.md configures it, with a network and a /run of its own.
+struct Server {
+    process: Running,
+    namespaces: Holder,
+    bench: Bench,
+}
+
+impl Server {
+    fn start() -> Option<Self> {
+        require(&["redis-server", "redis-cli"])?;
+        let namespaces = Holder::try_new(&["--net", "--mount"])?;
+        must(&namespaces.prefix, "ip link set lo up");
+        must(&namespaces.prefix, "mount -t tmpfs none /run");
+        let bench = Bench { prefix: namespaces.prefix.clone(), ..Bench::empty() };
+
+        let config = bench.file("server.conf");
+        fs::write(&config, "dir /run\nrequirepass secret\nreplicaof 127.0.0.1 1\n").unwrap();
+        let log = File::create(bench.file("log")).unwrap();
+        let process =
+            Running::start(&bench.prefix, ["redis-server", config.to_str().unwrap()], log);
+
+        let server = Self { process, namespaces, bench };
+        server.write_settings("servers=127.0.0.1");
+        eventually("the server is healthy", || server.task("health").code == 0);
+        Some(server)
+    }
+
+    fn write_settings(&self, lines: &str) {
+        let text = format!("config={}\n{lines}\n", self.bench.file("server.conf").display());
+        fs::write(self.bench.file("settings"), text).unwrap();
+    }
+
+    /// Runs `task` through the wrapper, on alpha in term 7, with nothing but quorate in `PATH`.
+    fn task(&self, task: &str) -> Outcome {
+        let words = format!("{task} {}", self.bench.file("settings").display());
+        self.bench.run("../redis/quorate-redis", &words)
+    }
+
+    fn ask(&self, command: &str) -> String {
+        must(&self.namespaces.prefix, &format!("redis-cli -a secret {command}"))
+    }
+}
+
+#[test]
+fn a_primary_that_rejects_quorate_passes_its_probes_and_is_not_taken_for_demoted() {
+    let Some(server) = Server::start() else { return };
+    server.task("promote").printed();
+    assert_eq!(server.ask("GET quorate:epoch"), "7 7 alpha\n");
+
+    // The subscriber takes the only slot.
+    let subscribe = ["redis-cli", "-a", "secret", "SUBSCRIBE", "news"];
+    let log = File::create(server.bench.file("subscriber")).unwrap();
+    let _subscriber = Running::start(&server.bench.prefix, subscribe, log);
+    eventually("it has subscribed", || server.ask("PUBSUB CHANNELS") == "news\n");
+    server.ask("CONFIG SET maxclients 1");
+
+    for task in ["demote", "audit", "position"] {
+        server.task(task).refused(1, &["rejects quorate", "max number of clients"]);
+    }
+    for task in ["health", "check-primary", "check-limits"] {
+        server.task(task).printed();
+    }
+}
+
+#[test]
+fn a_frozen_server_has_no_position() {
+    let Some(server) = Server::start() else { return };
+    server.process.signal(Signal::STOP);
+    server.task("position").refused(1, &["does not answer"]);
+}
+
+#[test]
+fn a_server_without_the_configured_password_is_still_read() {
+    let Some(server) = Server::start() else { return };
+    server.ask("ACL SETUSER default nopass");
+    assert_eq!(server.task("position").printed(), "0\n");
+}
+
+#[test]
+fn a_settings_file_may_use_the_shell() {
+    let Some(server) = Server::start() else { return };
+    fs::write(server.bench.file("server.conf"), "replicaof 127.0.0.1 1").unwrap();
+    server.task("health").refused(1, &["NOAUTH"]);
+
+    server.write_settings("export REDISCLI_AUTH=$(echo secret)\nn=192.0.2; servers=$n.2 # bravo");
+    server.task("health").refused(1, &["this server is empty, and 192.0.2.2 does not answer"]);
+
+    server.write_settings("servers=$undefined");
+    server.task("health").refused(1, &["cannot read", "undefined"]);
 }

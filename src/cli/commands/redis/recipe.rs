@@ -1,0 +1,387 @@
+//! The steps that give this machine's server its role, and the probes that watch it.
+//!
+//! `health` fails if the server does not answer. `check-primary`, `check-limits` and `audit` leave
+//! that fault to it, because their own failures have other consequences.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, fs, io};
+
+use quorate_config::settings::host_port::HostPort;
+use quorate_config::wire::environment;
+use quorate_system::{atomic_file, clock};
+
+use super::client::{RedisClient, RedisError};
+use super::dataset::{Dataset, EpochMark, ServerInfo};
+use super::settings::{NOWHERE, RedisSettings};
+use crate::terminal::console::Console;
+
+/// The key whose value is the `EpochMark` of the last promotion.
+const KEY: &str = "quorate:epoch";
+/// The server admits this like any write, but then changes and replicates nothing
+/// (`setrangeCommand` in `t_string.c`).
+const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a probe waits for a busy server. Two probes take 30 s, which is the default of
+/// Sentinel's `down-after-milliseconds` (sentinel.conf).
+const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
+const PROMOTE_INTERVAL: Duration = Duration::from_millis(500);
+/// How long `demote` waits for the replicas. Writes are paused for longer.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(2500);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
+const PAUSE_MS: &str = "10000";
+/// How often `follow` tries again while the server neither has a link nor copies or loads data.
+const FOLLOW_RETRIES_MAX: u32 = 30;
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Recipe<'a> {
+    settings: &'a RedisSettings,
+    /// The client of this machine's server.
+    server: RedisClient<'a>,
+    /// The name of this node. It is empty if an operator has typed the command.
+    node: String,
+    /// The file that has the mark, from the promotion to the demotion.
+    mark_file: PathBuf,
+}
+
+impl<'a> Recipe<'a> {
+    pub(super) fn new(settings: &'a RedisSettings) -> Self {
+        Self {
+            settings,
+            server: client_of("127.0.0.1", settings),
+            node: env::var(environment::NODE).unwrap_or_default(),
+            mark_file: format!("/run/quorate-redis.{}", settings.port).into(),
+        }
+    }
+
+    /// Makes the server the primary. If that is not safe, the step waits instead of failing:
+    /// `health` fails for the same reasons, and moves mastership if that helps.
+    pub(super) fn promote(&mut self, console: &mut Console<'_>) -> Result<(), String> {
+        let term = env::var(environment::TERM).map_or(Ok(0), |term| term.parse());
+        let term = term.map_err(|error| format!("${} is invalid: {error}", environment::TERM))?;
+
+        if let Err(why) = self.check_promotable() {
+            console.note(&why);
+            while self.check_promotable().is_err() {
+                self.pause(PROMOTE_INTERVAL);
+            }
+        }
+
+        self.server.patience = BUSY_TIMEOUT;
+        let mark = self.own_mark()?.next(term, &self.node).to_string();
+        self.server.ask(&["REPLICAOF", "NO", "ONE"]).map_err(|error| self.explain(&error))?;
+        atomic_file::replace(&self.mark_file, format!("{mark}\n").as_bytes(), 0o644)
+            .map_err(|error| self.file_error("write", &error))?;
+
+        if let Err(why) = self.store_mark(&mark) {
+            console
+                .note(&format!("the epoch will be stored when the server accepts writes: {why}"));
+        }
+        Ok(())
+    }
+
+    /// Succeeds even if the server is down or hangs: it loses the address, and `follow` makes it a
+    /// replica. Fails if a primary rejects this client, because its other clients could go on
+    /// writing.
+    pub(super) fn demote(&mut self, console: &mut Console<'_>) -> Result<(), String> {
+        let is_lease_lost = env::var(environment::STOP).is_ok_and(|stop| stop == "lost");
+        if !is_lease_lost && let Err(why) = self.drain() {
+            console.note(&format!("the replicas may lack the last writes: {why}"));
+        }
+
+        let [host, port] = NOWHERE;
+        let demoted = self.server.ask(&["REPLICAOF", host, port]);
+        if let Err(error) = demoted.and_then(|_| self.server.ask(&["CLIENT", "UNPAUSE"])) {
+            if self.is_rejected_by_primary(&error)? {
+                return Err(self.explain(&error));
+            }
+            console.note(&format!("cannot demote the server: {error}"));
+        }
+        self.remove_mark_file()
+    }
+
+    /// Pauses writes, and waits until the connected replicas have all earlier ones.
+    fn drain(&mut self) -> Result<(), String> {
+        let paused = self.server.ask_once(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"]);
+        paused.map_err(|error| self.explain(&error))?;
+
+        let has_lag = || self.own_info().map(|info| info.has_lagging_replica);
+        if clock::retry(DRAIN_TIMEOUT, DRAIN_INTERVAL, has_lag, |lag| *lag == Ok(true))? {
+            return Err("a replica has not caught up in time".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Makes the server a replica of the master's server, and waits for the copy.
+    pub(super) fn follow(&mut self) -> Result<(), String> {
+        let host = master_host()?;
+        let port = self.settings.port.to_string();
+        // The file remains if an operator has waived a failed `demote`.
+        self.remove_mark_file()?;
+
+        let mut retries = 0;
+        loop {
+            // This changes nothing if the server follows that primary already (`replicaofCommand`
+            // in replication.c).
+            let order = self.server.ask_once(&["REPLICAOF", &host, &port]);
+            if order.is_ok() && self.check_replica().is_ok() {
+                return Ok(());
+            }
+
+            if self.own_info().is_ok_and(|info| info.is_copying || info.is_loading) {
+                retries = 0;
+            }
+            retries += 1;
+            if retries > FOLLOW_RETRIES_MAX {
+                return self.check_replica().map_err(|why| match order {
+                    Ok(_) => why,
+                    Err(error) => self.explain(&error),
+                });
+            }
+            self.pause(FOLLOW_INTERVAL);
+        }
+    }
+
+    pub(super) fn check_replica(&mut self) -> Result<(), String> {
+        let host = master_host()?;
+        let master = env::var(environment::MASTER).unwrap_or_else(|_| host.clone());
+
+        let info = self.own_info()?;
+        if info.primary != Some(host) {
+            return Err(format!("the server is not a replica of {master}"));
+        }
+        if !info.has_link {
+            return Err(format!("the replica has no link to {master}: read the log of the server"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_primary(&mut self) -> Result<(), String> {
+        self.server.patience = BUSY_TIMEOUT;
+        match self.server.ask(&["ROLE"]) {
+            Ok(role) if role == "master" => self.check_writable(),
+            Err(error) if self.is_rejected_by_primary(&error)? => Ok(()),
+            // A failure restarts the steps, which helps only if `promote` can succeed. Until then
+            // `health` fails, and moves mastership without leaving a failed start on this node.
+            Ok(_) | Err(_) => {
+                self.server.patience = ANSWER_TIMEOUT;
+                if self.check_promotable().is_ok() {
+                    return Err("the server is not the primary".to_owned());
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Also restores the key after a FLUSHALL or an eviction.
+    fn check_writable(&mut self) -> Result<(), String> {
+        // A promotion by the script of 0.11.0 has left no file.
+        let stored = self.read_mark_file()?.map_or(Ok(()), |mark| self.store_mark(&mark));
+
+        match stored.and_then(|()| self.server.ask(EMPTY_WRITE)) {
+            Ok(_) | Err(RedisError::AtLimit(_)) => Ok(()),
+            Err(error) if self.is_rejected_by_primary(&error)? => Ok(()),
+            Err(error) => Err(format!("the primary refuses writes: {error}")),
+        }
+    }
+
+    /// Reports the limits that `check_primary` tolerates, because no restart or move would help.
+    pub(super) fn check_limits(&mut self) -> Result<(), String> {
+        self.server.patience = BUSY_TIMEOUT;
+        if let Err(RedisError::AtLimit(reply)) = self.server.ask(EMPTY_WRITE) {
+            return Err(format!("the primary refuses writes: {reply}"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn health(&mut self) -> Result<(), String> {
+        let config = &self.settings.config;
+        if !self.settings.starts_detached {
+            let line = format!("replicaof {}", NOWHERE.join(" "));
+            return Err(format!("a restart could empty the replicas: add `{line}` to {config}"));
+        }
+        if !self.settings.serves_stale_data {
+            let remedy = format!("remove replica-serve-stale-data from {config}");
+            return Err(format!("the epoch cannot be read: {remedy}"));
+        }
+
+        // Read this before the role, because `promote` may be running.
+        let was_promoted = self.is_promoted()?;
+        self.server.patience = BUSY_TIMEOUT;
+        let info = match read_info(&mut self.server) {
+            Ok(info) => info,
+            Err(error) if self.is_rejected_by_primary(&error)? => return Ok(()),
+            Err(error) => return Err(self.explain(&error)),
+        };
+
+        // After a disk error, PING fails as a write would, also on a replica (`processCommand` in
+        // server.c).
+        if info.has_disk_error
+            && let Err(error) = self.server.ask(&["PING"])
+            && !self.is_rejected_by_primary(&error)?
+        {
+            return Err(format!("the server refuses writes: {error}"));
+        }
+
+        let has_lost_role = was_promoted && !info.is_primary;
+        self.check_data(info)?;
+        // A handover is faster than the restart of the steps that `check_primary` would cause.
+        if has_lost_role && self.is_promoted()? {
+            return Err("the primary has restarted, or was demoted by hand".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Reports the rejection that the other probes tolerate, because no restart or move would help.
+    pub(super) fn audit(&mut self) -> Result<(), String> {
+        if self.is_promoted()?
+            && let Err(error @ RedisError::Rejected(_)) = self.server.ask(&["PING"])
+        {
+            return Err(self.explain(&error));
+        }
+        Ok(())
+    }
+
+    pub(super) fn position(&mut self) -> Result<u64, String> {
+        let own = read_dataset(&mut self.server).map_err(|error| self.explain(&error))?;
+        Ok(own.position(&self.node))
+    }
+
+    fn check_promotable(&mut self) -> Result<(), String> {
+        let info = self.own_info()?;
+        self.check_data(info)
+    }
+
+    /// Fails if a promotion of the server, which has reported `info`, could overwrite newer data
+    /// (rule 2).
+    fn check_data(&mut self, info: ServerInfo) -> Result<(), String> {
+        if info.is_loading {
+            return Err("the server is loading its data".to_owned());
+        }
+        if !info.awaits_first_link {
+            return Ok(());
+        }
+
+        let own = Dataset { info, mark: self.own_mark()? };
+        let since_boot = Duration::from_nanos(clock::now().boot_ns);
+        self.server.patience = ANSWER_TIMEOUT;
+        // The other servers may take longer than this server's `timeout` for idle clients.
+        self.server.disconnect();
+
+        for host in &self.settings.servers {
+            let why = match read_dataset(&mut client_of(host, self.settings)) {
+                Ok(other) if other.progress() <= own.progress() => continue,
+                // This server may have been promoted meanwhile, and be the source of that data.
+                Ok(_) if self.own_info()?.is_primary => return Ok(()),
+                Ok(_) => format!("this server has not caught up with {host}, which has newer data"),
+                Err(RedisError::NotListening(_)) if own.progress() == 0 => format!(
+                    "this server is empty, and {host} does not answer: start that server, or see \
+                     redis.md"
+                ),
+                Err(RedisError::NotListening(_)) => {
+                    if !own.awaits_last_primary(&self.node, since_boot) {
+                        continue;
+                    }
+                    format!(
+                        "{host} does not answer, and the last primary, {}, may have saved more: \
+                         this server waits for two minutes from its start",
+                        own.mark.node
+                    )
+                }
+                Err(error) => format!("{host} may have newer data: {error}"),
+            };
+            return Err(why);
+        }
+        Ok(())
+    }
+
+    /// Returns whether `error` only means that the promoted server rejects this client. The probes
+    /// then pass: that server could not be demoted, and `audit` reports it.
+    fn is_rejected_by_primary(&self, error: &RedisError) -> Result<bool, String> {
+        Ok(matches!(error, RedisError::Rejected(_)) && self.is_promoted()?)
+    }
+
+    /// Returns the message for an error of this machine's server.
+    fn explain(&self, error: &RedisError) -> String {
+        if let RedisError::Rejected(reply) = error {
+            let config = &self.settings.config;
+            return format!("the server rejects quorate: compare it with {config}: {reply}");
+        }
+        format!("the server does not answer: {error}")
+    }
+
+    fn pause(&mut self, span: Duration) {
+        self.server.disconnect();
+        clock::pause(span);
+    }
+
+    fn own_info(&mut self) -> Result<ServerInfo, String> {
+        read_info(&mut self.server).map_err(|error| self.explain(&error))
+    }
+
+    fn own_mark(&mut self) -> Result<EpochMark, String> {
+        read_mark(&mut self.server).map_err(|error| self.explain(&error))
+    }
+
+    fn store_mark(&mut self, mark: &str) -> Result<(), RedisError> {
+        if self.server.ask(&["MGET", KEY])? != mark {
+            self.server.ask(&["SET", KEY, mark])?;
+        }
+        Ok(())
+    }
+
+    fn is_promoted(&self) -> Result<bool, String> {
+        Ok(self.read_mark_file()?.is_some())
+    }
+
+    fn read_mark_file(&self) -> Result<Option<String>, String> {
+        match fs::read_to_string(&self.mark_file) {
+            Ok(line) => Ok(Some(line.trim_end().to_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(self.file_error("read", &error)),
+        }
+    }
+
+    fn remove_mark_file(&self) -> Result<(), String> {
+        match fs::remove_file(&self.mark_file) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(self.file_error("remove", &error)),
+        }
+    }
+
+    fn file_error(&self, verb: &str, error: &io::Error) -> String {
+        format!("cannot {verb} {}: {error}", self.mark_file.display())
+    }
+}
+
+fn client_of<'a>(host: &str, settings: &'a RedisSettings) -> RedisClient<'a> {
+    let server = HostPort { host: host.to_owned(), port: settings.port };
+    RedisClient::new(server, &settings.password, ANSWER_TIMEOUT)
+}
+
+fn read_dataset(server: &mut RedisClient<'_>) -> Result<Dataset, RedisError> {
+    Ok(Dataset { info: read_info(server)?, mark: read_mark(server)? })
+}
+
+fn read_info(server: &mut RedisClient<'_>) -> Result<ServerInfo, RedisError> {
+    ServerInfo::parse(&server.ask(&["INFO"])?)
+        .ok_or_else(|| RedisError::Unanswered("the reply to INFO is incomplete".to_owned()))
+}
+
+/// Unlike GET, MGET does not fail if the key has another type (`mgetCommand` in `t_string.c`).
+fn read_mark(server: &mut RedisClient<'_>) -> Result<EpochMark, RedisError> {
+    Ok(EpochMark::parse(&server.ask(&["MGET", KEY])?).unwrap_or_default())
+}
+
+/// Returns the master's address without its port and brackets.
+fn master_host() -> Result<String, String> {
+    let name = environment::MASTER_ADDRESS;
+    let address = env::var(name).unwrap_or_default();
+    let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _port)| host);
+    if host.is_empty() {
+        return Err(format!("${name} is not set: run this task as a `backup` step"));
+    }
+    Ok(host.replace(['[', ']'], ""))
+}
