@@ -28,6 +28,7 @@ use std::sync::Arc;
 use quorate_config::settings::service::{Service, Step};
 use quorate_config::settings::service_probe::{OnProbeFailure, ServiceTest};
 use quorate_config::settings::users;
+use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
 use quorate_system::trusted_path::Owners;
@@ -314,34 +315,29 @@ pub(super) fn examine(
     }
 
     // Several steps may use the same program, so report each distinct result only once.
-    for Program { path, user } in programs_of(service) {
-        let result = match check_program(path, user) {
-            Ok(()) => TrialResult::Fine(path.to_owned()),
-            Err(why) => TrialResult::Error(why),
-        };
-        if found.iter().all(|(_, earlier)| *earlier != result) {
-            found.push((path.to_owned(), result));
+    for program in programs_of(service) {
+        for result in examine_program(&program) {
+            if found.iter().all(|(_, earlier)| *earlier != result) {
+                found.push((program.path.to_owned(), result));
+            }
         }
     }
-
-    found.extend(service.run.iter().chain(&service.backup).flat_map(examine_setup));
     found
 }
 
-/// Returns the problems with the directory, variables and log of a `command` step. Returns nothing
-/// if the program or its user is unusable, which `examine` reports already.
-fn examine_setup(step: &Step) -> Vec<Examined> {
-    let Step::Command { command, user, setup, .. } = step else { return Vec::new() };
-    let path = &command[0];
-    if check_program(path, user.as_deref()).is_err() {
-        return Vec::new();
+/// Checks a program and its user, and then the directory, variables and log of a `command` step.
+fn examine_program(&Program { path, user, setup }: &Program<'_>) -> Vec<TrialResult> {
+    if let Err(why) = check_program(path, user) {
+        return vec![TrialResult::Error(why)];
     }
 
-    let results = match program::rehearse(user.as_deref(), path, setup) {
-        Ok(warnings) => warnings.into_iter().map(TrialResult::Warning).collect(),
-        Err(why) => vec![TrialResult::Error(why)],
-    };
-    results.into_iter().map(|result| (path.clone(), result)).collect()
+    let mut results = vec![TrialResult::Fine(path.to_owned())];
+    match setup.map(|setup| program::rehearse(user, path, setup)) {
+        Some(Ok(warnings)) => results.extend(warnings.into_iter().map(TrialResult::Warning)),
+        Some(Err(why)) => results.push(TrialResult::Error(why)),
+        None => {}
+    }
+    results
 }
 
 /// Returns an error for each unit under `backup` that starts and stops together with a unit under
@@ -370,6 +366,14 @@ fn examine_backup_units(service: &Service) -> Vec<Examined> {
 struct Program<'a> {
     path: &'a str,
     user: Option<&'a str>,
+    /// Only the program of a `command` step has a setup.
+    setup: Option<&'a ProgramSetup>,
+}
+
+impl<'a> Program<'a> {
+    fn of(argv: &'a [String], user: Option<&'a str>) -> Self {
+        Self { path: &argv[0], user, setup: None }
+    }
 }
 
 /// Returns the programs of all steps and probes of `service`.
@@ -379,12 +383,13 @@ fn programs_of(service: &Service) -> Vec<Program<'_>> {
     for step in service.run.iter().chain(&service.backup) {
         match step {
             Step::Unit { .. } => {}
-            Step::Command { command, user, .. } => {
-                programs.push(Program { path: &command[0], user: user.as_deref() });
+            Step::Command { command, user, setup, .. } => {
+                programs
+                    .push(Program { setup: Some(setup), ..Program::of(command, user.as_deref()) });
             }
             Step::Script(script) => {
                 for command in [&script.start, &script.stop, &script.check].into_iter().flatten() {
-                    programs.push(Program { path: &command[0], user: script.user.as_deref() });
+                    programs.push(Program::of(command, script.user.as_deref()));
                 }
             }
         }
@@ -392,11 +397,11 @@ fn programs_of(service: &Service) -> Vec<Program<'_>> {
 
     for probe in service.health.iter().chain(&service.checks) {
         if let ServiceTest::Command { command, user, .. } = &probe.test {
-            programs.push(Program { path: &command[0], user: user.as_deref() });
+            programs.push(Program::of(command, user.as_deref()));
         }
     }
     if let Some(position) = &service.position {
-        programs.push(Program { path: &position.command[0], user: position.user.as_deref() });
+        programs.push(Program::of(&position.command, position.user.as_deref()));
     }
 
     programs
@@ -511,7 +516,7 @@ fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
 
 /// Checks that `user` exists, that this process can switch to that user, and that `program` is safe
 /// to run as that user. Without a `user`, the program runs as this process's user.
-fn check_program(program: &str, user: Option<&str>) -> Result<(), String> {
+pub(super) fn check_program(program: &str, user: Option<&str>) -> Result<(), String> {
     let Some(user) = user else {
         return program::trusted(program, Owners::of_this_process());
     };
