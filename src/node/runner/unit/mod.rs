@@ -89,6 +89,8 @@ impl Unit<'_> {
     pub(super) fn activity(self) -> Result<UnitActivity, UnitFault> {
         let states = self.states()?;
         if let Some(transition) = states.iter().filter_map(|it| it.transition).min() {
+            // The restart of one part does not excuse the crash of another.
+            self.expect_running(states.into_iter().filter(|it| it.has_crashed).collect())?;
             return Ok(UnitActivity::InTransition(transition));
         }
 
@@ -315,6 +317,8 @@ struct MemberState {
     state: UnitState,
     /// Set during an orderly stop or restart, but not while the init system handles a crash.
     transition: Option<UnitTransition>,
+    /// Whether the unit has failed, and no requested stop or restart explains that.
+    has_crashed: bool,
     /// When the unit was started, by a clock of the init system. `None` unless that start is known
     /// to have been requested.
     start_time: Option<u64>,
@@ -402,9 +406,11 @@ fn processes_in(group: &Path) -> Result<Vec<i32>, String> {
     }
 }
 
-/// Returns the inode number and ctime of `path`, which change whenever the file or directory is
-/// modified. Returns `None` if the path does not exist.
-fn stamp(path: impl AsRef<Path>) -> Option<(u64, i64, i64)> {
+/// An inode number and a ctime, which change whenever the file or directory is modified.
+pub(super) type FileStamp = (u64, i64, i64);
+
+/// Returns the stamp of `path`, or `None` if the path does not exist.
+pub(super) fn stamp(path: impl AsRef<Path>) -> Option<FileStamp> {
     let found = fs::metadata(path).ok()?;
     Some((found.ino(), found.ctime(), found.ctime_nsec()))
 }

@@ -106,9 +106,11 @@ pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
     let mut states = Vec::new();
     for name in family(name)? {
         let state = state(&name)?;
+        let transition = transition(&name);
         states.push(MemberState {
             state,
-            transition: transition(&name),
+            transition,
+            has_crashed: state == UnitState::Crashed && transition.is_none(),
             start_time: start_time(&name),
             name,
         });
@@ -226,15 +228,21 @@ impl<'a> OpenRcStop<'a> {
         Self { name, scripts: BTreeMap::new(), terminated: BTreeSet::new() }
     }
 
+    /// Returns whether the stop script or a restart of the service is still running.
+    fn is_busy(&mut self, name: &str) -> Result<bool, String> {
+        let script = self.scripts.get_mut(name);
+        let is_script_running = script.is_some_and(|it| matches!(it.try_wait(), Ok(None)));
+        Ok(is_script_running || !restart_commands(name)?.is_empty())
+    }
+
     /// Advances the stop of one service by one step. `Ok` only means that no error occurred, not
-    /// that the service has stopped.
+    /// that the service has stopped. The service must not be busy.
     fn advance_stop(&mut self, name: &str) -> Result<(), String> {
         // First step: start the stop script.
-        let Some(script) = self.scripts.get_mut(name) else {
+        if !self.scripts.contains_key(name) {
             // OpenRC rejects a stop while the service is locked, and the stop command is run only
-            // once. So leave the command to a later call of this function, when the lock is free
-            // and no restart is in progress.
-            if is_locked(name) || !restart_commands(name)?.is_empty() {
+            // once. So leave the command to a later call of this function, when the lock is free.
+            if is_locked(name) {
                 return Ok(());
             }
 
@@ -243,15 +251,9 @@ impl<'a> OpenRcStop<'a> {
             let script = spawned.map_err(|error| cannot_run("rc-service", &error))?;
             self.scripts.insert(name.to_owned(), script);
             return Ok(());
-        };
-
-        // Second step: wait for the script to exit.
-        let is_script_running = matches!(script.try_wait(), Ok(None));
-        if is_script_running {
-            return Ok(());
         }
 
-        // Third step: send SIGTERM, only once, to the processes that the script has left behind.
+        // Second step: send SIGTERM, only once, to the processes that the script has left behind.
         if status(name)? == STOPPED && self.terminated.insert(name.to_owned()) {
             signal_all(&processes(name)?, Signal::TERM);
         }
@@ -263,10 +265,13 @@ impl UnitStop for OpenRcStop<'_> {
     /// Stops one service at a time. Each service is stopped before its dependencies.
     fn ask(&mut self) -> Result<(), String> {
         for name in family(self.name)? {
-            if !has_stopped(&name)? {
+            if !self.is_busy(&name)? {
+                if state(&name)? == UnitState::Stopped {
+                    continue;
+                }
                 self.advance_stop(&name)?;
-                return Err(format!("{name} has not stopped"));
             }
+            return Err(format!("{name} has not stopped"));
         }
         Ok(())
     }
@@ -504,7 +509,7 @@ fn status(name: &str) -> Result<i32, String> {
     // case by repeating the command with `--ifexists`, which then succeeds. An uninstalled service
     // counts as stopped, unless OpenRC still marks it as started.
     let is_uninstalled = code == ERROR
-        && Path::new("/run/openrc/started").join(name).symlink_metadata().is_err()
+        && !state_link(name, "started").is_symlink()
         && capture(&["rc-service", "--ifexists", name, "status"])?.status.success();
     Ok(if is_uninstalled { STOPPED } else { code })
 }

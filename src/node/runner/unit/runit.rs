@@ -70,6 +70,7 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
         name: name.to_owned(),
         state,
         transition,
+        has_crashed: state == UnitState::Crashed,
         start_time: None,
     };
 

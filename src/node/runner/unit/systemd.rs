@@ -1,5 +1,5 @@
 //! Controls systemd units through `systemctl`. The child module `properties` reads the state of a
-//! single unit.
+//! single unit, and `bus` notices a change of that state.
 //!
 //! systemd reports the state of each unit in isolation, which can be misleading. For example,
 //! Debian's postgresql.service only runs `/bin/true`. It becomes inactive long before the database
@@ -25,6 +25,7 @@
 //! | `can_be_a_part` | is a stoppable service, mount or trigger, or a target defined in /etc |
 
 mod properties;
+mod bus;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -73,11 +74,19 @@ pub(super) fn start(name: &str) -> Result<bool, String> {
 /// Returns the states of the unit and of each part that must run together with it.
 pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
     let family = Family::of(name)?;
-    let state_of = |name: &str, member: &Member| MemberState {
-        name: name.to_owned(),
-        state: member.state(),
-        transition: member.transition(),
-        start_time: member.requested_start_time(),
+    // Some programs exit with an error when they are stopped. During a stop of the whole unit, that
+    // must not cost the slower parts their time.
+    let is_unit_stopping = (family.unit().has_job() || family.unit().is_idle())
+        && family.members.iter().any(|it| it.is_deactivating() && it.has_job());
+    let state_of = |name: &str, member: &Member| {
+        let transition = member.transition();
+        MemberState {
+            name: name.to_owned(),
+            state: member.state(),
+            transition,
+            has_crashed: member.has_crashed() && transition.is_none() && !is_unit_stopping,
+            start_time: member.requested_start_time(),
+        }
     };
 
     let parts = family.lasting_parts().map(|it| state_of(&it.name, it));
@@ -93,22 +102,29 @@ pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
     Ok(Family::of(name)?.members.into_iter().map(|member| member.name).collect())
 }
 
-/// Returns a fingerprint that changes when the inactive service `name` starts. It consists of the
-/// modification stamps of two directories:
+/// Returns a fingerprint that changes with the state of the unit `name`. For an inactive service,
+/// it consists of the modification stamps of two directories:
 ///
 /// - /run/systemd/units, in which systemd creates a symlink as soon as a service starts its first
 ///   process (`unit_export_state_files` in src/core/unit.c);
 /// - /run/systemd/generator, which `systemctl daemon-reload` replaces.
 ///
-/// Returns `None` for an active service, because no file shows that it is stopping. Also returns
-/// `None` for units that are not services, because no file shows, for example, that a socket is
-/// listening.
+/// No file shows that a service is stopping, or that a socket is listening. For all other units,
+/// the fingerprint therefore includes the time of the last change of state. Returns `None` if
+/// systemd does not report that.
 pub(super) fn traces(name: &str) -> Option<String> {
     let units = Path::new("/run/systemd/units");
     let changes = stamp(units)?;
     let is_active = units.join(format!("invocation:{name}")).is_symlink();
     let reloads = stamp("/run/systemd/generator");
-    (name.ends_with(".service") && !is_active).then(|| format!("{changes:?} {reloads:?}"))
+    if name.ends_with(".service") && !is_active {
+        return Some(format!("{changes:?} {reloads:?}"));
+    }
+
+    let changed_at = bus::last_state_change(name)
+        .inspect_err(|error| log::debug!("cannot query systemd directly about {name}: {error}"))
+        .ok()?;
+    Some(format!("{changes:?} {reloads:?} {changed_at}"))
 }
 
 pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {

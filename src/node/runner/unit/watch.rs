@@ -2,7 +2,8 @@
 //!
 //! Only the init system's tools can say whether a unit is running, but each query starts up to a
 //! dozen processes. The tools derive their answer from certain files and processes, the unit's
-//! *traces*. As long as those stay the same, the last answer can be reused.
+//! *traces*. As long as those stay the same, the last answer can be reused. Under systemd, the
+//! traces include one property that is read from its socket.
 
 use quorate_system::init::Init;
 

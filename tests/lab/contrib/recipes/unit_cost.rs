@@ -2,7 +2,7 @@
 //! starts to watch the unit, and the OOM score that the unit inherits.
 
 use super::eventually;
-use super::inits::Machine;
+use super::inits::{INITS, Machine};
 use crate::support::skipping::{NO_OOM_SCORE, skip};
 
 /// Shell code for a service that starts no further process once it is running. The trailing `:`
@@ -44,18 +44,22 @@ pub(super) fn await_running(machine: &Machine) {
 /// measures one such period per attempt.
 fn await_quiet(machine: &Machine) {
     machine.write("count", COUNT_PROCESSES);
-    eventually("no process is started", || machine.must("/count").trim() == "0");
+    // The repeated examination runs `systemctl` every 15 s.
+    let allowed = if machine.init == "systemd" { 2 } else { 0 };
+    eventually("no process is started", || {
+        machine.must("/count").trim().parse::<u32>().unwrap() <= allowed
+    });
 }
 
 #[test]
 fn watching_a_running_unit_starts_no_process_and_still_detects_its_exit() {
-    for init in ["openrc", "runit"] {
+    for init in INITS {
         let Some(machine) = machine_with_unit(init, |it| it.define("app", QUIET)) else { return };
         await_quiet(&machine);
 
         // Bring the unit down in a way that the init system does not repair, so that quorate has
-        // to. Under OpenRC a kill suffices, because OpenRC does not notice a crash. runit would
-        // restart a killed unit, so there the unit is stopped instead.
+        // to. Under OpenRC a kill suffices, because OpenRC does not notice a crash. The others
+        // would restart a killed unit, so there the unit is stopped instead.
         if init == "openrc" {
             machine.kill("^/usr/local/bin/app");
         } else {

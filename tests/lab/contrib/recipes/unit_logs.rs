@@ -9,16 +9,19 @@ const COMPLAINT: &str = "bad option at line 1";
 
 /// Starts journald and sends the units' output to it. The test machine's systemd has no stock
 /// units, and discards all output by default.
-fn start_journal(machine: &Machine) {
+pub(super) fn start_journal(machine: &Machine) {
     let journal = "[Service]\nType=notify\nExecStart=/usr/lib/systemd/systemd-journald\n";
     machine.write("etc/systemd/system/systemd-journald.service", journal);
+    // systemd sends its own messages only if this unit runs too (`manager_journal_is_running`).
+    let socket = "[Socket]\nListenDatagram=/run/systemd/journal/socket\nPassCredentials=yes\n";
+    machine.write("etc/systemd/system/systemd-journald.socket", socket);
     for unit in ["app", "quorate-services"] {
         let path = format!("etc/systemd/system/{unit}.service.d/journal.conf");
         machine.write(&path, "[Service]\nStandardOutput=journal\n");
     }
     machine.write("etc/machine-id", "0123456789abcdef0123456789abcdef\n");
     machine.must("systemctl daemon-reload");
-    machine.must("systemctl start systemd-journald");
+    machine.must("systemctl start systemd-journald.socket systemd-journald");
 }
 
 #[test]

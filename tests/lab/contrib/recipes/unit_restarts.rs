@@ -2,15 +2,18 @@
 
 use std::fs::{self, File};
 
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
+
 use super::eventually;
 use super::inits::{INITS, Machine};
 use super::unit_cost::{await_running, machine_with_unit};
+use super::unit_logs::start_journal;
 use crate::support::command::Running;
 use crate::support::load::side_by_side;
 
 /// A server that answers while /run/up exists. Its start waits while /run/slow-start exists, and
 /// its stop while /run/slow-stop exists.
-const APP: &str = "pass() { while [ -e /run/slow-$1 ]; do sleep 0.1; done; echo $1 >>/run/log; }\n\
+const APP: &str = "pass() { while [ -e /run/slow-$1 ]; do sleep 0.1; done; echo $1 >>/run/done; }\n\
                    trap 'rm -f /run/up; pass stop; exit 0' TERM\n\
                    pass start; touch /run/up\n\
                    while :; do sleep 0.1; done\n";
@@ -70,7 +73,7 @@ fn assert_restarted_without_failure(machine: &Machine) {
     await_running(machine);
     let events = machine.must("quorate events");
     assert!(!events.contains("has failed"), "{}: {events}", machine.init);
-    assert_eq!(machine.must("cat /run/log"), "start\nstop\nstart\n", "{}", machine.init);
+    assert_eq!(machine.must("cat /run/done"), "start\nstop\nstart\n", "{}", machine.init);
 }
 
 fn await_event(machine: &Machine, text: &str) {
@@ -119,7 +122,7 @@ fn a_unit_that_is_stopped_by_hand_finishes_its_work_and_then_has_failed() {
 
         await_event(&machine, "has failed");
         await_running(&machine);
-        assert_eq!(machine.must("cat /run/log"), "start\nstop\nstart\n", "{init}");
+        assert_eq!(machine.must("cat /run/done"), "start\nstop\nstart\n", "{init}");
     });
 }
 
@@ -176,4 +179,44 @@ fn a_crashed_unit_gets_no_time_for_its_slow_cleanup() {
 
     machine.kill("^/usr/local/bin/app");
     await_event(&machine, "it was not running (changing)");
+}
+
+/// R296
+#[test]
+fn the_crash_of_a_part_is_noticed_while_another_part_restarts() {
+    let Some(machine) = machine_with_server("systemd") else { return };
+    machine.write("etc/systemd/system/part.service", "[Service]\nExecStart=/bin/sleep 1000\n");
+    machine.write("etc/systemd/system/both.target", "[Unit]\nWants=app.service part.service\n");
+    let patient = "[Service]\nTimeoutStopSec=1h\n";
+    machine.write("etc/systemd/system/app.service.d/patient.conf", patient);
+    machine.must("systemctl daemon-reload");
+    machine.must("quorate service set shop run.unit=both.target stop=1h");
+    machine.must("quorate service start shop");
+    let _restart = begin_slow(&machine, "restart");
+
+    machine.must("systemctl kill --signal=KILL part");
+    await_event(&machine, "its part part.service was not running");
+}
+
+/// R295
+#[test]
+fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
+    side_by_side(["TERM", "KILL"], |signal| {
+        let Some(machine) = machine_with_server("systemd") else { return };
+        start_journal(&machine);
+        let pid = machine.must("systemctl show --value --property=MainPID app");
+        eventually("the server has run long enough", || {
+            let age = machine.must(&format!("ps -o etimes= -p {}", pid.trim()));
+            age.trim().parse::<u64>().unwrap() > PLANNED_EXIT_AFTER.as_secs()
+        });
+
+        machine.write("run/slow-prepare", "");
+        machine.must(&format!("kill -{signal} {}", pid.trim()));
+        if signal == "KILL" {
+            await_event(&machine, "it was not running (changing)");
+        } else {
+            finish_after_probes(&machine, "prepare", 40);
+            assert_restarted_without_failure(&machine);
+        }
+    });
 }

@@ -43,6 +43,10 @@ const OWN_FILES: [&str; 6] = [
 ];
 /// The mount point of systemd's own control group hierarchy on a machine without cgroup v2.
 const LEGACY_HIERARCHY: &str = "/sys/fs/cgroup/systemd";
+// The ids of the journal entries with which systemd reports that a unit has ended
+// (`unit_log_success` and `unit_log_failure` in src/core/unit.c).
+const UNIT_SUCCESS: &str = "MESSAGE_ID=7ad2d189f7e94e70a38c781354912448";
+const UNIT_FAILURE: &str = "MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c";
 
 /// Queries the properties of all units in `names` with a single `systemctl show`.
 pub(super) fn show(names: impl IntoIterator<Item = String>) -> Result<Vec<Member>, String> {
@@ -122,8 +126,18 @@ impl Member {
             // In a restart of several units, a unit is inactive until it is its turn to start.
             "inactive" => Some(UnitTransition::Starting),
             "activating" if self.is_start_requested() => Some(UnitTransition::Starting),
+            "activating" if self.has_planned_exit() && self.is_success_logged() => {
+                Some(UnitTransition::Starting)
+            }
             _ => None,
         }
+    }
+
+    /// Returns whether the unit has failed, or is being started by `Restart=`. A unit that has failed
+    /// in the first half of a requested restart still has its job, and does not count.
+    pub(super) fn has_crashed(&self) -> bool {
+        let has_failed = !matches!(self.get("Result"), "" | "success") && !self.has_job();
+        has_failed || self.get("ActiveState") == "activating" && !self.is_start_requested()
     }
 
     /// Returns when the unit became active, unless `Restart=` has caused that start.
@@ -142,6 +156,22 @@ impl Member {
         let exited = self.number("ActiveExitTimestampMonotonic").unwrap_or(0);
         let ran_for = Duration::from_micros(exited.saturating_sub(entered));
         self.get("Result") == "success" && ran_for >= PLANNED_EXIT_AFTER
+    }
+
+    /// Returns whether the journal shows that the unit's last run has succeeded. No property does once
+    /// the next start has begun, because that resets `Result` (`service_start` in
+    /// src/core/service.c). Without such an entry, the run counts as a crash.
+    fn is_success_logged(&self) -> bool {
+        // Two matches for the same field are alternatives (journalctl(1)).
+        let matches = ["_PID=1", &format!("UNIT={}", self.name), UNIT_SUCCESS, UNIT_FAILURE];
+        let command = ["journalctl", "--boot", "--lines=1", "--output=export"];
+        let Ok(output) = capture(&[command, matches].concat()) else { return false };
+
+        let entry = stdout(&output);
+        let logged_at =
+            entry.lines().find_map(|it| it.strip_prefix("__MONOTONIC_TIMESTAMP=")?.parse().ok());
+        entry.lines().any(|line| line == UNIT_SUCCESS)
+            && logged_at >= self.number("ActiveExitTimestampMonotonic")
     }
 
     fn number(&self, key: &str) -> Option<u64> {
