@@ -2,6 +2,8 @@
 //! expires, the program's whole process group is killed. This module never waits for a process that
 //! survives `SIGKILL`.
 
+pub mod resident;
+
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, Write};
@@ -119,7 +121,8 @@ pub fn run(task: &OneShot<'_>) -> (Ran, Option<UnreapedGroup>) {
     };
 
     let mut outputs = Outputs::of(&mut child);
-    let end = watch(&child, &mut outputs, task.timeout);
+    let end =
+        watch(&child, &mut outputs, task.timeout, |_| false).expect("no output ends the wait");
 
     // Kill what is left of the program's process group. The group's id cannot have been reused,
     // because the program has not been reaped yet. An error means that nothing is left.
@@ -137,14 +140,17 @@ pub fn run(task: &OneShot<'_>) -> (Ran, Option<UnreapedGroup>) {
     (ran, (!is_gone).then_some(group))
 }
 
-/// Starts the program in a new process group. The kernel kills the program if this process dies.
 fn start(task: &OneShot<'_>) -> io::Result<Child> {
-    signals::keep_exit_statuses()?;
-
     // Use a file rather than a pipe, so that the write cannot block if the program does not read.
     let mut stdin = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
     stdin.write_all(task.stdin)?;
     stdin.rewind()?;
+    spawn(task, stdin.into())
+}
+
+/// Starts the program in a new process group. The kernel kills the program if this process dies.
+fn spawn(task: &OneShot<'_>, stdin: Stdio) -> io::Result<Child> {
+    signals::keep_exit_statuses()?;
 
     let output = || match task.output {
         Output::Kept => Stdio::piped(),
@@ -157,26 +163,37 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
         .current_dir("/")
         .env_clear()
         .envs(task.environment.iter().map(|(name, value)| (name, value)))
-        .stdin(Stdio::from(stdin))
+        .stdin(stdin)
         .stdout(output())
         .stderr(output())
         .spawn()
 }
 
 /// Collects output until the program exits or its timeout expires. The program is not reaped.
-fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> ExitStatus {
+/// Returns `None` as soon as `is_enough` accepts the standard output.
+fn watch(
+    child: &Child,
+    outputs: &mut Outputs,
+    timeout: Duration,
+    is_enough: fn(&[u8]) -> bool,
+) -> Option<ExitStatus> {
     let deadline = crate::now().after(timeout);
     loop {
         outputs.read();
+        if is_enough(&outputs.stdout) {
+            return None;
+        }
         match has_ended(child) {
-            Ok(Some(end)) => return end,
+            Ok(Some(end)) => return Some(end),
             Ok(None) => {}
-            Err(error) => return ExitStatus::NotStarted(format!("cannot wait for it: {error}")),
+            Err(error) => {
+                return Some(ExitStatus::NotStarted(format!("cannot wait for it: {error}")));
+            }
         }
 
         let now = crate::now();
         if now.may_have_reached(deadline) {
-            return ExitStatus::TimedOut;
+            return Some(ExitStatus::TimedOut);
         }
         let left = Duration::from_nanos(deadline.boot_ns.saturating_sub(now.boot_ns));
         outputs.wait(left.min(POLL_EVERY));

@@ -145,6 +145,8 @@ keys! {
         stop: Option<Vec<String>> = COMMAND,
         /// Tests every 2 s whether what `start` has set up is still there.
         check: Option<Vec<String>> = COMMAND,
+        /// Whether `check` is started once, and then answers each test with a line.
+        resident: bool = SWITCH.or("false"),
         /// The user of the programs.
         user: Option<String> = USER,
         /// How long `start`, or the start of the unit, may take.
@@ -159,6 +161,8 @@ keys! {
             COMMAND.required("name the program: `command: [/usr/local/bin/program]`"),
         /// The user of the program.
         user: Option<String> = USER,
+        /// Whether the program is started once, and then reports each position with a line.
+        resident: bool = SWITCH.or("false"),
         /// The interval between two runs.
         interval: Duration = duration(millis(100), hours(1)).or("5s"),
         /// The time limit of one run.
@@ -212,6 +216,7 @@ pub struct ServiceAddress {
 pub struct ServicePosition {
     pub command: Vec<String>,
     pub user: Option<String>,
+    pub is_resident: bool,
     pub interval: Duration,
     pub timeout: Duration,
 }
@@ -545,8 +550,13 @@ fn user(field: &Field<'_>) -> Result<String, ConfigError> {
 /// Reads one step of `run` or `backup`.
 fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
     let table = field.table(&STEP)?;
-    let StepKeys { unit, command, start, stop, check, user, timeout } = StepKeys::read(&table)?;
+    let StepKeys { unit, command, start, stop, check, resident, user, timeout } =
+        StepKeys::read(&table)?;
     let timeout = timeout.unwrap_or(START_TIMEOUT);
+    if resident && check.is_none() {
+        let problem = table.problem_with("resident", "in a step, only `check` can be `resident`");
+        return Err(problem.hint("remove it"));
+    }
 
     // Determine the kind of step. `kind` is the key that selects it, and `allowed` lists the other
     // keys that this kind accepts, for the check further down. A script step (`start` or `stop`)
@@ -560,7 +570,14 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         }
         (None, None) if start.is_some() || stop.is_some() => {
             service_program::refuse_keys(&table)?;
-            return Ok(Step::Script(ScriptStep { start, stop, check, user, timeout }));
+            return Ok(Step::Script(ScriptStep {
+                start,
+                stop,
+                check,
+                is_check_resident: resident,
+                user,
+                timeout,
+            }));
         }
         (None, None) => {
             return Err(table
@@ -595,9 +612,9 @@ pub(super) fn refuse_others(
 }
 
 fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {
-    let PositionKeys { command, user, interval, timeout } =
+    let PositionKeys { command, user, resident, interval, timeout } =
         PositionKeys::read(&field.table(&POSITION)?)?;
-    Ok(ServicePosition { command, user, interval, timeout })
+    Ok(ServicePosition { command, user, is_resident: resident, interval, timeout })
 }
 
 /// Computes the `digest` of a service from the top-level entries of its file. Addresses and routes

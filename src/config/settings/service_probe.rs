@@ -16,7 +16,7 @@ use super::error::ConfigError;
 use super::extension::{self, NEEDS_FULL_BUILD};
 use super::host_port::HostPort;
 use super::keys::{
-    Kind, Mapping, TEXT, choice, column_of, count, duration, hours, keys, millis, seconds,
+    Kind, Mapping, SWITCH, TEXT, choice, column_of, count, duration, hours, keys, millis, seconds,
 };
 use super::node::NodeSettings;
 use super::probe_kinds::{self, CommandProbe, ProcessProbe};
@@ -75,6 +75,8 @@ keys! {
         .or("count"),
         /// The user of a `command`, or the login of an `http` probe.
         user: Option<String> = TEXT,
+        /// Whether a `command` is started once, and then answers each probe with a line.
+        resident: bool = SWITCH.or("false"),
     }
 }
 
@@ -109,6 +111,7 @@ pub enum ServiceTest {
         user: Option<String>,
         /// Whether exit code 1, a warning, counts as success.
         tolerates_warning: bool,
+        is_resident: bool,
     },
     /// A TCP connection test in a build without monitoring (the small build). The full build
     /// represents TCP tests as `Extended`, which has its own DNS resolver and more options.
@@ -190,7 +193,7 @@ impl PartialEq for dyn ExtendedProbe {
 impl From<CommandProbe> for ServiceTest {
     fn from(probe: CommandProbe) -> Self {
         let tolerates_warning = probe.warning == Some(probe_kinds::WarningIs::Up);
-        Self::Command { command: probe.argv, user: None, tolerates_warning }
+        Self::Command { command: probe.argv, user: None, tolerates_warning, is_resident: false }
     }
 }
 
@@ -225,15 +228,22 @@ pub(super) fn read(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
         }
     };
 
-    let ProbeKeys { every, timeout, fails, rises, on_fail, user } = ProbeKeys::read(&table)?;
+    let ProbeKeys { every, timeout, fails, rises, on_fail, user, resident } =
+        ProbeKeys::read(&table)?;
     // The meaning of the key `user` depends on the kind of probe. For a command, it names the
     // account that runs the command. For some extended probes, it is a login name. All other probes
     // reject the key.
-    if let ServiceTest::Command { user, .. } = &mut test {
-        let allowed =
-            ["user", "every", "timeout", "fails", "rises", "on_fail", "warning", "unknown"];
+    if let ServiceTest::Command { user, is_resident, .. } = &mut test {
+        let allowed = [
+            "user", "resident", "every", "timeout", "fails", "rises", "on_fail", "warning",
+            "unknown",
+        ];
         service::refuse_others(&table, "command", &allowed)?;
         *user = USER.read(&table, "user")?;
+        *is_resident = resident;
+    } else if resident {
+        let problem = table.problem_with("resident", "only a `command` can be `resident`");
+        return Err(problem.hint("remove it"));
     } else if user.is_some() && !matches!(&test, ServiceTest::Extended(probe) if probe.takes_user())
     {
         return Err(table

@@ -52,6 +52,8 @@ pub const SERVICE: &str = "QUORATE_SERVICE";
 /// The reason why a step of a service is stopped: `planned`, or `lost` if the node has lost its
 /// lease as master.
 pub const STOP: &str = "QUORATE_STOP";
+/// `1` for the program of a probe that has to keep running, and to answer questions.
+pub const RESIDENT: &str = "QUORATE_RESIDENT";
 
 /// The names of the variables that hooks get, in display order.
 pub const NAMES: [&str; 17] = [

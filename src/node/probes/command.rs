@@ -85,15 +85,28 @@ impl CommandRunner {
 
     /// Waits until every earlier run of the command `argv` that was killed has exited. Fails if one
     /// still has not exited at `deadline`.
-    fn wait_for_earlier_run(
+    pub(crate) fn wait_for_earlier_run(
         &self,
         argv: &[String],
+        deadline: Deadline,
+    ) -> Result<(), EarlierRunHangs> {
+        self.wait_for_runs(|run| run.argv == argv, deadline)
+    }
+
+    /// Like `wait_for_earlier_run`, but for all commands.
+    pub(crate) fn wait_for_all_runs(&self, deadline: Deadline) -> Result<(), EarlierRunHangs> {
+        self.wait_for_runs(|_| true, deadline)
+    }
+
+    fn wait_for_runs(
+        &self,
+        is_awaited: impl Fn(&StuckRun) -> bool,
         deadline: Deadline,
     ) -> Result<(), EarlierRunHangs> {
         let still_hangs = || {
             let mut unreaped = lock(&self.unreaped);
             unreaped.retain(|run| !run.group.is_gone());
-            unreaped.iter().any(|run| run.argv == argv)
+            unreaped.iter().any(&is_awaited)
         };
 
         while still_hangs() {
@@ -106,8 +119,22 @@ impl CommandRunner {
     }
 
     fn run(&self, command: ProbeCommand<'_>, timeout: Duration) -> Ran {
+        let (ran, unreaped) = self.launch(command, timeout, oneshot::run);
+        if let Some(group) = unreaped {
+            self.reap_later(command.argv, group);
+        }
+        ran
+    }
+
+    /// Calls `start` with all options for running `command`.
+    pub(crate) fn launch<T>(
+        &self,
+        command: ProbeCommand<'_>,
+        timeout: Duration,
+        start: fn(&OneShot<'_>) -> T,
+    ) -> T {
         let ProbeCommand { argv, environment, stdin, account } = command;
-        let (ran, unreaped) = oneshot::run(&OneShot {
+        start(&OneShot {
             words: &argv.iter().map(OsString::from).collect::<Vec<_>>(),
             environment,
             stdin,
@@ -115,12 +142,12 @@ impl CommandRunner {
             output: Output::Kept,
             limits: self.limits,
             account,
-        });
+        })
+    }
 
-        if let Some(group) = unreaped {
-            lock(&self.unreaped).push(StuckRun { argv: argv.to_vec(), group });
-        }
-        ran
+    /// Notes that `group`, a run of the command `argv`, was killed.
+    pub(crate) fn reap_later(&self, argv: &[String], group: UnreapedGroup) {
+        lock(&self.unreaped).push(StuckRun { argv: argv.to_vec(), group });
     }
 }
 

@@ -43,6 +43,7 @@ mod addresses;
 mod launcher;
 mod step;
 mod probes;
+mod probe_program;
 pub mod helper;
 mod program;
 pub(crate) mod each;

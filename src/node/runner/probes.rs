@@ -4,12 +4,13 @@
 //! Each probe has its own thread. The thread wakes the runner when it has a new result, and exits
 //! when its handle is dropped.
 //!
-//! The same handle, `ProbeThread<T>`, also serves two threads that watch units:
+//! The same handle, `ProbeThread<T>`, also serves the threads that watch steps and units:
 //!
 //! | constructor | `T` | meaning of the result |
 //! |---|---|---|
 //! | `health`, `check` | `ProbeState` | the state that `ProbeCounter` derives from the runs |
 //! | `position` | `Option<Sample>` | the latest sample, or `None` if there is no new one |
+//! | `step_check` | `Option<CheckResult>` | the same for a step's resident `check` |
 //! | `running_units` | `Vec<String>` | which of several units may be running |
 //! | `unit_traces` | `Option<UnitTraces>` | since when one running unit has looked unchanged |
 //!
@@ -21,7 +22,7 @@ use std::mem::discriminant;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crossbeam_channel::{Sender, bounded};
+use crossbeam_channel::{Sender, TrySendError, bounded};
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::service::{Service, ServicePosition};
 use quorate_config::settings::service_probe::{
@@ -32,7 +33,6 @@ use quorate_config::wire::environment;
 use quorate_protocol::runner::effects::ProbeState;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::child_limits;
-use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::clock;
 use quorate_system::init::Init;
 use quorate_system::poll::{Deadline, Waker};
@@ -40,11 +40,10 @@ use quorate_system::thread::{lock, spawn};
 
 use crate::health::freshness;
 use crate::health::rise_fall::{Health, RiseFall};
-use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
 use crate::probes::tcp::TcpConnector;
 use crate::probes::{ProbeFinding, process, schedule, unit};
-use crate::runner::helper;
 use crate::runner::launcher::Launcher;
+use crate::runner::probe_program::{EXIT_SUCCESS, EXIT_WARNING, ProbeProgram, ProgramExecutor};
 use crate::runner::unit::Unit;
 use crate::runner::unit::watch::{TraceChange, UnitWatch};
 
@@ -56,12 +55,10 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(30);
 /// How often the files and processes that indicate a unit's state are read.
 pub(super) const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
-// The exit codes with which a probe command reports a success and a warning.
-const EXIT_SUCCESS: i32 = 0;
-const EXIT_WARNING: i32 = 1;
-
 /// One run of the `position` command: the time at which it began, and its result.
 pub(super) type Sample = (Moment, Result<u64, String>);
+/// The result of one check of a step.
+pub(super) type CheckResult = Result<(), String>;
 
 /// The resources that all probes share.
 #[derive(Clone, Debug)]
@@ -411,7 +408,7 @@ fn combine(first: ProbeState, second: ProbeState) -> ProbeState {
 impl ProbeThread<Option<Sample>> {
     /// Starts a thread that runs the `position` command at its interval.
     pub(super) fn position(service: &str, position: &ServicePosition, host: &ProbeHost) -> Self {
-        let executor = ProbeExecutor::new(service, "position", host);
+        let mut executor = ProbeExecutor::new(service, "position", host);
         let position = position.clone();
         let without_thread = |why| Some((clock::now(), Err(why)));
 
@@ -423,16 +420,36 @@ impl ProbeThread<Option<Sample>> {
             position.interval
         })
     }
+}
 
-    /// Requests an immediate run of the `position` command.
-    pub(super) fn request(&self) {
+impl ProbeThread<Option<CheckResult>> {
+    /// Starts a thread that calls `check` at once, and then on request.
+    pub(super) fn step_check(
+        launcher: &Launcher,
+        mut check: impl FnMut() -> CheckResult + Send + 'static,
+    ) -> Self {
+        let waker = launcher.waker();
+        let without_thread = |why| Some(Err(why));
+
+        Self::start(launcher, None, without_thread, move |latest| {
+            let result = check();
+            *lock(latest) = Some(result);
+            waker.wake();
+            duration::LONGEST
+        })
+    }
+}
+
+impl<T> ProbeThread<Option<T>> {
+    /// Requests an immediate run. Returns false if the thread could not be started.
+    pub(super) fn request(&self) -> bool {
         // If the channel is full, a run is already pending. That run has not started yet, so it
         // serves this request too.
-        self.requests.try_send(()).ok();
+        self.requests.try_send(()) != Err(TrySendError::Disconnected(()))
     }
 
-    /// Takes the latest sample, unless it has already been taken.
-    pub(super) fn take(&self) -> Option<Sample> {
+    /// Takes the latest result, unless it has already been taken.
+    pub(super) fn take(&self) -> Option<T> {
         lock(&self.result).take()
     }
 }
@@ -477,72 +494,53 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
 /// Performs the individual runs of one probe.
 pub(super) struct ProbeExecutor {
     host: ProbeHost,
-    commands: CommandRunner,
+    programs: ProgramExecutor,
     connector: TcpConnector,
 }
 
 impl ProbeExecutor {
     /// Creates an executor whose commands get `service` and `event` in their environment.
     pub(super) fn new(service: &str, event: &str, host: &ProbeHost) -> Self {
-        let mut host = host.clone();
+        let mut variables = host.environment.clone();
         let own = [(environment::SERVICE, service), (environment::EVENT, event)];
-        host.environment.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        Self { host, commands: CommandRunner::default(), connector: TcpConnector::default() }
+        variables.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let programs = ProgramExecutor::new(variables);
+        Self { host: host.clone(), programs, connector: TcpConnector::default() }
     }
 
     pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), ServiceProbeError> {
         let deadline = Deadline::after(probe.timeout);
         let to_outcome = |finding: ProbeFinding| finding.map(drop).map_err(ServiceProbeError::from);
         match &probe.test {
-            ServiceTest::Command { command, user, tolerates_warning } => {
-                let code_max = if *tolerates_warning { EXIT_WARNING } else { EXIT_SUCCESS };
-                let ran = self.run_command(command, user.as_deref(), probe.timeout, code_max);
+            ServiceTest::Command { command, user, tolerates_warning, is_resident } => {
+                let ran = self.programs.run(ProbeProgram {
+                    argv: command,
+                    user: user.as_deref(),
+                    is_resident: *is_resident,
+                    timeout: probe.timeout,
+                    code_max: if *tolerates_warning { EXIT_WARNING } else { EXIT_SUCCESS },
+                });
                 ran.map(drop).map_err(ServiceProbeError::Down)
             }
             ServiceTest::Tcp(target) => to_outcome(self.connector.probe(target, deadline)),
             ServiceTest::Process(wanted) => to_outcome(process::probe(wanted, |_count| {})),
             ServiceTest::Unit(name) => {
-                to_outcome(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
+                to_outcome(unit::probe(name, &self.programs.commands, deadline, &mut Vec::new()))
             }
             ServiceTest::Extended(extended) => extended.run(probe.timeout, &self.host.resources),
         }
     }
 
     /// Runs the `position` command once, and returns the number that it has printed.
-    pub(super) fn position(&self, position: &ServicePosition) -> Result<u64, String> {
-        let user = position.user.as_deref();
-        let printed = self.run_command(&position.command, user, position.timeout, EXIT_SUCCESS)?;
+    pub(super) fn position(&mut self, position: &ServicePosition) -> Result<u64, String> {
+        let printed = self.programs.run(ProbeProgram {
+            argv: &position.command,
+            user: position.user.as_deref(),
+            is_resident: position.is_resident,
+            timeout: position.timeout,
+            code_max: EXIT_SUCCESS,
+        })?;
         freshness::parse_position(&printed)
             .map_err(|why| masks::without_arguments(&why, &position.command))
-    }
-
-    /// Runs `argv` as `user`, and returns its standard output. Exit codes up to and including
-    /// `code_max` count as success.
-    fn run_command(
-        &self,
-        argv: &[String],
-        user: Option<&str>,
-        timeout: Duration,
-        code_max: i32,
-    ) -> Result<Vec<u8>, String> {
-        let line = &helper::as_user(user, argv);
-        let environment = &self.host.environment;
-        let command = ProbeCommand { argv: line, environment, ..ProbeCommand::default() };
-
-        let ran = self.commands.run_for(command, timeout);
-        let ran =
-            ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
-
-        // The arguments may contain secrets, so mask them in the error output.
-        let stderr = masks::without_arguments(&stderr_suffix(&ran), argv);
-        match ran.end {
-            ExitStatus::Code(code) if code <= code_max => Ok(ran.stdout),
-            ExitStatus::Code(code) => Err(format!("exit code {code}{stderr}")),
-            ExitStatus::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
-            ExitStatus::TimedOut => {
-                Err(format!("timed out after {}{stderr}", duration::show(timeout)))
-            }
-            ExitStatus::NotStarted(why) => Err(why),
-        }
     }
 }

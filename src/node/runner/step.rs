@@ -75,6 +75,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use self::programs::command_line;
 use self::unit_restarts::UnitRestarts;
 use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
+use crate::runner::probes::{CheckResult, ProbeThread};
 use crate::runner::unit_check::UnitCheck;
 
 /// How long after the kill deadline the runner kills a supervisor that is still alive.
@@ -226,6 +227,8 @@ pub(super) struct StepRun {
     /// Decides whether the check of a unit can be skipped. Set only for a unit step, once it has
     /// started.
     unit_check: Option<UnitCheck>,
+    /// The thread that asks a resident `check`. It exists only in the stage `Started`.
+    resident_check: Option<ProbeThread<Option<CheckResult>>>,
     requested_check: Option<RequestedCheck>,
     unit_restarts: UnitRestarts,
     /// Whether the step's last check has passed. A started step without a check counts as verified.
@@ -288,6 +291,7 @@ impl StepRun {
             next_check: None,
             failed_checks: 0,
             unit_check: None,
+            resident_check: None,
             requested_check: None,
             unit_restarts: UnitRestarts::default(),
             is_verified: false,
@@ -417,6 +421,7 @@ impl StepRun {
     /// supervisor that has missed its kill deadline.
     pub(super) fn advance(&mut self, now: Moment, host: &StepHost) {
         self.receive(now);
+        self.receive_resident_check(now);
 
         match (&self.supervisor, self.new_limits) {
             (Supervisor::Command(_), Some(limits)) => self.drive_command(now, limits),
@@ -430,6 +435,9 @@ impl StepRun {
 
         if self.abandon_at().is_some_and(|at| now.may_have_reached(at)) {
             self.abandon();
+        }
+        if self.stage != Stage::Started {
+            self.resident_check = None;
         }
     }
 

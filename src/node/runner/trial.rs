@@ -169,7 +169,7 @@ impl Trial {
             service.health.iter().map(|probe| self.probe_once(service, "health", probe)).collect();
 
         if let Some(position) = &service.position {
-            let executor = ProbeExecutor::new(&service.name, "position", &self.probes);
+            let mut executor = ProbeExecutor::new(&service.name, "position", &self.probes);
             results.push(match executor.position(position) {
                 Ok(value) => TrialResult::Fine(format!("position {value}")),
                 Err(why) => TrialResult::Error(format!("position: {why}")),

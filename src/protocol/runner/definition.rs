@@ -72,6 +72,9 @@ pub struct ScriptStep {
     pub start: Option<Vec<String>>,
     pub stop: Option<Vec<String>>,
     pub check: Option<Vec<String>>,
+    /// Whether `check` keeps running and answers questions, instead of being started each time.
+    #[serde(default)]
+    pub is_check_resident: bool,
     pub user: Option<String>,
     pub timeout: Duration,
 }

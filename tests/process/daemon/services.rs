@@ -2,6 +2,7 @@
 
 mod deploys;
 mod order;
+mod resident;
 mod secrets;
 mod steps;
 mod workers;

@@ -55,8 +55,9 @@ pub(super) fn minimal_entries(mapping: &Mapping, key: &str) -> Entries {
             vec![("command", "[/bin/true]".to_owned())]
         }
         ("run and backup", _) => {
-            ["start", "stop"].map(|key| (key, "[/bin/true]".to_owned())).into()
+            ["start", "stop", "check"].map(|key| (key, "[/bin/true]".to_owned())).into()
         }
+        ("health and check", "resident") => vec![("command", "[/bin/true]".to_owned())],
         // The probe of a service has the keys of a check, except `name`.
         ("health and check", _) => {
             let entries = minimal_entries(&CHECK, key).into_iter();

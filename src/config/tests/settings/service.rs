@@ -58,6 +58,8 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
         ("health: {tcp: \"a:1\", on_fail: down}", "web.yaml:1:", "to `check`"),
         ("address: [fe80::1 dev a, fe80::1]", "web.yaml:1:26", "listed twice"),
         ("address: [fd00::1 dev a, fd00::1 dev b]", "web.yaml:1:26", "listed twice"),
+        ("health: {tcp: \"a:1\", resident: true}", "web.yaml:1:", "only a `command`"),
+        ("run: {start: [/bin/true], resident: true}", "web.yaml:1:", "only `check`"),
         ("route: default", "web.yaml:1:8", "needs `via` or `dev`"),
         ("route: 10.0.0.1/8 dev a", "web.yaml:1:8", "not the first address"),
         ("route: 10.0.0.0/8 via fd00::1", "web.yaml:1:8", "mixes"),

@@ -3,6 +3,7 @@
 //!
 //! `drive_hooks` sends the commands that are due, and `on_report` handles the results. The
 //! supervisor runs one program at a time, so a planned stop waits until a running check has ended.
+//! A resident `check` runs like a probe instead, outside the supervisor.
 //!
 //! | stage | event | next stage |
 //! |---|---|---|
@@ -25,7 +26,7 @@
 use std::time::Duration;
 
 use quorate_config::settings::{duration, masks};
-use quorate_protocol::runner::definition::Step;
+use quorate_protocol::runner::definition::{ScriptStep, Step};
 use quorate_protocol::runner::effects::FailureCause;
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::types::Moment;
@@ -34,6 +35,8 @@ use quorate_supervisor::hooks::messages::{HookCommand, HookExit, HookReport};
 
 use super::{LEASE_EXPIRED, RequestedCheck, Stage, StepHost, StepRun, Task};
 use crate::runner::helper;
+use crate::runner::probe_program::{EXIT_SUCCESS, ProbeProgram, ProgramExecutor};
+use crate::runner::probes::ProbeThread;
 use crate::runner::unit::UnitActivity;
 use crate::runner::unit_check::UnitCheck;
 
@@ -144,8 +147,43 @@ impl StepRun {
         if can_skip {
             self.next_check = Some(now.after(CHECK_EVERY));
         } else {
-            self.run(Task::Check, CHECK_TIMEOUT, host);
+            self.check(host);
         }
+    }
+
+    fn check(&mut self, host: &StepHost) {
+        let Step::Script(ScriptStep { check: Some(argv), is_check_resident: true, user, .. }) =
+            self.applied.step.clone()
+        else {
+            self.run(Task::Check, CHECK_TIMEOUT, host);
+            return;
+        };
+
+        let has_asked = self.resident_check.as_ref().is_some_and(ProbeThread::request);
+        if has_asked {
+            return;
+        }
+
+        let mut executor = ProgramExecutor::new(self.environment(Task::Check));
+        self.resident_check = Some(ProbeThread::step_check(&host.launcher, move || {
+            let program = ProbeProgram {
+                argv: &argv,
+                user: user.as_deref(),
+                is_resident: true,
+                timeout: CHECK_TIMEOUT,
+                code_max: EXIT_SUCCESS,
+            };
+            executor.run(program).map(drop)
+        }));
+    }
+
+    /// Counts the answer of a resident `check`, if a new one has arrived.
+    pub(super) fn receive_resident_check(&mut self, now: Moment) {
+        let Some(result) = self.resident_check.as_ref().and_then(ProbeThread::take) else { return };
+        let describe =
+            |why: String| format!("check: {}", without_secrets(&why, &self.applied.step));
+        self.count_check(result.err().map(describe));
+        self.begin_checks(now);
     }
 
     /// Tells the supervisor to kill all remaining processes and exit, after a planned stop.

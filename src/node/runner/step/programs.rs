@@ -87,7 +87,7 @@ impl StepRun {
     }
 
     /// Returns the environment variables of the program for `task`.
-    fn environment(&self, task: Task) -> Vec<(String, String)> {
+    pub(super) fn environment(&self, task: Task) -> Vec<(String, String)> {
         let context = &self.applied.context;
         let is_master = context.role == Role::Master && matches!(task, Task::Start | Task::Check);
         let stop = match task {

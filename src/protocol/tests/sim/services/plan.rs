@@ -171,7 +171,14 @@ pub(super) fn definition(run: Vec<Step>) -> Definition {
 pub(super) fn script(start: &str, stop: &str) -> Step {
     let start = Some(vec![start.to_owned()]);
     let stop = Some(vec![stop.to_owned()]);
-    Step::Script(ScriptStep { start, stop, check: None, user: None, timeout: START_TIMEOUT })
+    Step::Script(ScriptStep {
+        start,
+        stop,
+        check: None,
+        is_check_resident: false,
+        user: None,
+        timeout: START_TIMEOUT,
+    })
 }
 
 fn command(program: &str) -> Step {
