@@ -244,10 +244,7 @@ pub(super) fn start_hook(
 }
 
 /// The entry point of the launcher. Executes CMD, and returns an exit code only if that fails.
-///
-/// If a one-shot CMD is this program itself, the launcher instead calls `main` with the arguments,
-/// and returns its exit code. Executing the program again would be much of the cost of a probe.
-pub fn run(args: &[OsString], main: fn(Vec<OsString>) -> u8) -> u8 {
+pub fn run(args: &[OsString]) -> u8 {
     let Some(plan) = ExecPlan::read(args) else {
         return fail("this internal command is started only by `quorate run`", FAILED);
     };
@@ -271,7 +268,7 @@ pub fn run(args: &[OsString], main: fn(Vec<OsString>) -> u8) -> u8 {
         }
     }
 
-    plan.become_cmd(main)
+    plan.become_cmd()
 }
 
 /// Asks the kernel to kill this process when `parent` exits. On failure, returns the exit code.
@@ -397,13 +394,12 @@ impl<'a> ExecPlan<'a> {
 
     /// Executes CMD unless its deadline has passed. Returns an exit code if CMD is not executed.
     #[expect(clippy::disallowed_methods, reason = "what runs under mastership starts here only")]
-    fn become_cmd(&self, main: fn(Vec<OsString>) -> u8) -> u8 {
+    fn become_cmd(&self) -> u8 {
         let mut command = Command::new(self.cmd);
         command.args(self.arguments);
 
         let channel = &Channel::to_parent();
-        let is_one_shot = matches!(self.place, Place::OwnGroup(_));
-        let is_in_time = if is_one_shot {
+        let is_in_time = if matches!(self.place, Place::OwnGroup(_)) {
             // A one-shot program has no channel to its parent, so its deadline is final.
             !crate::now().may_have_reached(self.until)
         } else {
@@ -415,9 +411,6 @@ impl<'a> ExecPlan<'a> {
         };
         if !is_in_time {
             return TOO_LATE;
-        }
-        if is_one_shot && self.cmd == "/proc/self/exe" {
-            return main(self.arguments.to_vec());
         }
 
         // `exec` returns only if it fails.

@@ -21,7 +21,6 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_config::settings::service::OWN_PROGRAM;
 use quorate_config::wire::environment;
 use quorate_supervisor::{child_limits, exec};
 use quorate_system::init::Init;
@@ -52,18 +51,9 @@ pub(super) enum HookFailure {
     Failed(String),
 }
 
-/// Returns a command line that runs a probe, or a `start`, `stop` or `check` command, as `user`.
-pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
-    // quorate itself needs no check of its file, and the launcher prepares the process.
-    if user.is_none() && command[0] == OWN_PROGRAM {
-        return [&[PROGRAM.to_owned()], &command[1..]].concat();
-    }
-    for_program(user, command)
-}
-
 /// Returns a command line that runs `command` as `user`. When executed, it refuses to run the
 /// program unless `program::trusted` accepts the program file.
-pub(super) fn for_program(user: Option<&str>, command: &[String]) -> Vec<String> {
+pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
     let prefix = [PROGRAM, NAME, "as", user.unwrap_or_default()].map(str::to_owned);
     [&prefix, command].concat()
 }

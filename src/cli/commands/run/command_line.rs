@@ -236,5 +236,5 @@ pub(crate) const LAUNCH: CommandSpec = CommandSpec {
 
 fn launch(args: &mut Args) -> Parsed {
     let argv = std::mem::take(&mut args.operands);
-    action(move |_, _| Ok(exec::run(&argv, crate::run)))
+    action(move |_, _| Ok(exec::run(&argv)))
 }

@@ -109,5 +109,5 @@ impl StepRun {
 /// of step.
 pub(super) fn command_line(step: &Step) -> Option<Vec<OsString>> {
     let Step::Command { command, user, .. } = step else { return None };
-    Some(helper::for_program(user.as_deref(), command).into_iter().map(OsString::from).collect())
+    Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
 }
