@@ -14,6 +14,7 @@ use quorate_system::thread::spawn;
 use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
 use crate::runner::examination::check_program;
 use crate::runner::helper;
+use crate::runner::program::file_of;
 use crate::runner::unit::{FileStamp, stamp};
 
 // The exit codes with which a probe command reports a success and a warning.
@@ -155,7 +156,7 @@ impl ProgramFile {
             for reply in received {
                 let is_trusted = check_program(&path, user.as_deref()).is_ok();
                 // An error means that the request has timed out, which the probe has reported.
-                reply.send(if is_trusted { stamp(&path) } else { None }).ok();
+                reply.send(if is_trusted { stamp(file_of(&path)) } else { None }).ok();
             }
         };
         spawn("probe-file", examine).map_err(|error| error.to_string())?;

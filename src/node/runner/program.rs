@@ -59,12 +59,17 @@ pub(super) fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
     child_limits::spare_no_longer();
     umask(Mode::WGRP | Mode::WOTH);
 
-    let mut command = Command::new(if program == OWN_PROGRAM { helper::PROGRAM } else { program });
+    let mut command = Command::new(file_of(program));
     command.args(arguments);
     match prepare(user, program, &mut command) {
         Ok(()) => format!("cannot start {program}: {}", command.exec()),
         Err(why) => why,
     }
+}
+
+/// Returns the file that is executed for `program`, the first word of a command.
+pub(super) fn file_of(program: &str) -> &str {
+    if program == OWN_PROGRAM { helper::PROGRAM } else { program }
 }
 
 /// Applies the setup from `SETUP_VARIABLE` to this process and to `command`, which runs `program`.

@@ -20,33 +20,34 @@ pub(crate) mod client;
 pub(crate) mod settings;
 
 use std::path::Path;
+use std::{env, io};
 
-use quorate_system::failure::Exit;
+use quorate_config::wire::environment;
+use quorate_supervisor::oneshot::last_line;
+use quorate_system::failure::{Exit, Failure};
 
 use crate::args::Args;
 use crate::command::CommandGroup::Services;
 use crate::command::{CommandSpec, Operand, Parsed, action, spec};
-use crate::terminal::console::Console;
+use crate::terminal::console::{Console, Outcome};
 use recipe::Recipe;
 use settings::RedisSettings;
 
 const SETTINGS_FILE: &str = "/etc/quorate/redis.conf";
 
-/// A step or a probe. Its error is a message for the operator.
-type Task = fn(&mut Recipe<'_>, &mut Console<'_>) -> Result<(), String>;
+/// A step or a probe. It returns the number to print, if any, or a message for the operator.
+type Task = fn(&mut Recipe<'_>, &mut Console<'_>) -> Result<Option<u64>, String>;
 
 const TASKS: [(&str, Task); 9] = [
-    ("promote", |recipe, console| recipe.promote(console)),
-    ("demote", |recipe, console| recipe.demote(console)),
-    ("follow", |recipe, _| recipe.follow()),
-    ("check-primary", |recipe, _| recipe.check_primary()),
-    ("check-limits", |recipe, _| recipe.check_limits()),
-    ("check-replica", |recipe, _| recipe.check_replica()),
-    ("health", |recipe, _| recipe.health()),
-    ("audit", |recipe, _| recipe.audit()),
-    ("position", |recipe, console| {
-        console.print(&format!("{}\n", recipe.position()?)).map_err(|failure| failure.message)
-    }),
+    ("promote", |recipe, console| recipe.promote(console).map(|()| None)),
+    ("demote", |recipe, console| recipe.demote(console).map(|()| None)),
+    ("follow", |recipe, _| recipe.follow().map(|()| None)),
+    ("check-primary", |recipe, _| recipe.check_primary().map(|()| None)),
+    ("check-limits", |recipe, _| recipe.check_limits().map(|()| None)),
+    ("check-replica", |recipe, _| recipe.check_replica().map(|()| None)),
+    ("health", |recipe, _| recipe.health().map(|()| None)),
+    ("audit", |recipe, _| recipe.audit().map(|()| None)),
+    ("position", |recipe, _| recipe.position().map(Some)),
 ];
 
 pub(super) const REDIS: CommandSpec = CommandSpec {
@@ -69,12 +70,42 @@ fn parse(args: &mut Args) -> Parsed {
     let file = args.operands.pop().unwrap_or_else(|| SETTINGS_FILE.into());
 
     action(move |_, console| {
-        let outcome = RedisSettings::read(Path::new(&file))
-            .and_then(|settings| task(&mut Recipe::new(&settings), console));
-        let Err(why) = outcome else { return Ok(Exit::Done) };
-
-        // A `Failure` would begin with the program's name, which the service runner adds too.
-        console.note(&why);
-        Ok(Exit::No)
+        let is_resident = env::var_os(environment::RESIDENT).is_some();
+        let mode = if is_resident { answer_questions } else { run_once };
+        mode(task, Path::new(&file), console)
     })
+}
+
+fn run_once(task: Task, file: &Path, console: &mut Console<'_>) -> Outcome {
+    match perform(task, file, console) {
+        Ok(None) => {}
+        Ok(Some(position)) => console.print(&format!("{position}\n"))?,
+        // A `Failure` would begin with the program's name, which the service runner adds too.
+        Err(why) => {
+            console.note(&why);
+            return Ok(Exit::No);
+        }
+    }
+    Ok(Exit::Done)
+}
+
+/// Runs `task` as a resident probe: once for each line of standard input.
+fn answer_questions(task: Task, file: &Path, console: &mut Console<'_>) -> Outcome {
+    for question in io::stdin().lines() {
+        let id = question
+            .map_err(|error| Failure::new(Exit::No, format!("cannot read a question: {error}")))?;
+        let answer = match perform(task, file, console) {
+            Ok(None) => format!("{id} 0\n"),
+            Ok(Some(position)) => format!("{id} 0 {position}\n"),
+            Err(why) => format!("{id} 1 {}\n", last_line(why.as_bytes()).unwrap_or_default()),
+        };
+        console.print(&answer)?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Each run has new connections, because an old one would not show that the server rejects new
+/// clients.
+fn perform(task: Task, file: &Path, console: &mut Console<'_>) -> Result<Option<u64>, String> {
+    task(&mut Recipe::new(&RedisSettings::read(file)?), console)
 }

@@ -2,15 +2,16 @@
 //! configuration. Every task reads both files, so a change needs no reload.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_config::wire::environment;
-use quorate_supervisor::child_limits::ChildLimits;
-use quorate_supervisor::oneshot::{self, ExitStatus, OneShot, Output, last_line};
+use quorate_node::probes::command::{CommandRunner, ProbeCommand};
+use quorate_supervisor::oneshot::{ExitStatus, last_line};
+use quorate_system::poll::Deadline;
 
 /// The arguments of REPLICAOF for an address at which nothing listens.
 pub(super) const NOWHERE: [&str; 2] = ["127.0.0.1", "1"];
@@ -20,6 +21,9 @@ const PORT_DEFAULT: u16 = 6379;
 const VARIABLES: [&str; 5] = ["servers", "config", "cli", "PATH", "REDISCLI_AUTH"];
 /// How long a shell may take to evaluate the settings file.
 const SHELL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Runs those shells. It lasts as long as a resident probe, and reaps what they leave behind.
+static SHELLS: LazyLock<CommandRunner> = LazyLock::new(CommandRunner::default);
 
 type Variables = BTreeMap<String, String>;
 
@@ -141,21 +145,14 @@ fn evaluate(path: &Path) -> io::Result<Variables> {
     let script = format!(
         r#"servers= config={CONFIG_DEFAULT} cli=; . "$1" >/dev/null; printf '%s\0' {values}"#
     );
-    let mut words = ["/bin/sh", "-eufc", &script, "sh"].map(OsString::from).to_vec();
-    words.push(std::path::absolute(path)?.into());
-    let inherited = std::env::vars_os()
-        .map(|(name, value)| (name.display().to_string(), value.display().to_string()));
+    let file = std::path::absolute(path)?.display().to_string();
+    let argv = &["/bin/sh", "-eufc", &script, "sh", &file].map(str::to_owned);
+    let inherited: Vec<_> = std::env::vars_os()
+        .map(|(name, value)| (name.display().to_string(), value.display().to_string()))
+        .collect();
 
-    // This process is short-lived, so it need not reap what is left of the shell.
-    let (ran, _unreaped) = oneshot::run(&OneShot {
-        words: &words,
-        environment: &inherited.collect::<Vec<_>>(),
-        stdin: &[],
-        timeout: SHELL_TIMEOUT,
-        output: Output::Kept,
-        limits: ChildLimits::default(),
-        account: None,
-    });
+    let command = ProbeCommand { argv, environment: &inherited, ..ProbeCommand::default() };
+    let ran = SHELLS.run_until(command, Deadline::after(SHELL_TIMEOUT));
 
     let printed = String::from_utf8_lossy(&ran.stdout);
     if ran.end != ExitStatus::Code(0) || printed.matches('\0').count() != VARIABLES.len() {
