@@ -10,14 +10,15 @@ backup:
   - {command: [/usr/local/bin/quorate-postgres, follow], user: postgres}
   - start: [/usr/local/bin/quorate-postgres, await-standby]
     check: [/usr/local/bin/quorate-postgres, check-standby]
+    resident: true
     stop: [/usr/local/bin/quorate-postgres, stop]
     user: postgres
     timeout: 24h  # includes a new copy of the database
 health:
-  - {command: [/usr/local/bin/quorate-postgres, health], user: postgres, every: 10s, timeout: 30s}
-  - {command: [/usr/local/bin/quorate-postgres, audit], user: postgres, every: 15s, timeout: 1m, fails: 1, rises: 1, on_fail: alert}
+  - {command: [/usr/local/bin/quorate-postgres, health], resident: true, user: postgres, every: 10s, timeout: 30s}
+  - {command: [/usr/local/bin/quorate-postgres, audit], resident: true, user: postgres, every: 15s, timeout: 1m, fails: 1, rises: 1, on_fail: alert}
 check:
-  - {command: [/usr/local/bin/quorate-postgres, check], user: postgres, every: 5s, timeout: 5s}
-  - {command: [/usr/local/bin/quorate-postgres, check-commits], user: postgres, every: 10s, timeout: 30s, rises: 1, on_fail: down}
-position: {command: [/usr/local/bin/quorate-postgres, position], user: postgres, timeout: 5s}
+  - {command: [/usr/local/bin/quorate-postgres, check], resident: true, user: postgres, every: 5s, timeout: 5s}
+  - {command: [/usr/local/bin/quorate-postgres, check-commits], resident: true, user: postgres, every: 10s, timeout: 30s, rises: 1, on_fail: down}
+position: {command: [/usr/local/bin/quorate-postgres, position], resident: true, user: postgres, timeout: 5s}
 stop: 5m
