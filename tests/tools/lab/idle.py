@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -25,13 +26,13 @@ def cpu_seconds(host: Host, program: str) -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def resident_mib(host: Host, program: str) -> float:
-    """Pages that the processes of `program` share are counted for each of them."""
-    pages = 0
+def memory_mib(host: Host, program: str, field: str) -> float:
+    """`Rss` counts a shared page for each process, and `Anonymous` leaves out those of files (proc_pid_smaps(5))."""
+    kib = 0
     for pid in processes(host, program):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            pages += int(Path(f"/proc/{pid}/statm").read_text().split()[1])
-    return pages * os.sysconf("SC_PAGE_SIZE") / (1 << 20)
+            kib += sum(map(int, re.findall(rf"\n{field}: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())))
+    return kib / 1024
 
 
 def last_process_id(host: Host) -> int:
@@ -39,18 +40,21 @@ def last_process_id(host: Host) -> int:
     return int(host.do("echo $$"))
 
 
-def print_cost(program: str, roles: Sequence[tuple[str, Host]]) -> None:
+def print_cost(program: str, roles: Sequence[tuple[str, Host]], others: Sequence[str] = ()) -> None:
+    """`others` are further programs whose processes count."""
+    programs = [program, *others]
     time.sleep(SETTLE_S)
-    before = [(cpu_seconds(host, program), last_process_id(host)) for _, host in roles]
+    before = [(sum(cpu_seconds(host, it) for it in programs), last_process_id(host)) for _, host in roles]
     time.sleep(MEASURE_S)
 
     per_hour = 3600 / MEASURE_S
     for (role, host), (cpu, last) in zip(roles, before):
-        used = (cpu_seconds(host, program) - cpu) * per_hour
+        used = (sum(cpu_seconds(host, it) for it in programs) - cpu) * per_hour
+        resident, own = (sum(memory_mib(host, it, field) for it in programs) for field in ("Rss", "Anonymous"))
         started = (last_process_id(host) - last - 1) * per_hour
         print(
-            f"idle {program} on the {role} under {host.kind}: {used:.1f} CPU s an hour, "
-            f"{resident_mib(host, program):.1f} MiB resident; "
+            f"idle {' and '.join(programs)} on the {role} under {host.kind}: {used:.1f} CPU s an hour, "
+            f"{resident:.1f} MiB resident, {own:.1f} MiB its own; "
             f"the machine starts {started:.0f} processes and threads an hour",
             flush=True,
         )
