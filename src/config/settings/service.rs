@@ -31,6 +31,8 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
     begins with a letter or digit";
 /// The key of cluster.yaml that lists the stopped services.
 pub const STOPPED_KEY: &str = "stopped_services";
+/// The name by which a command of a service file runs quorate itself, wherever it is installed.
+pub const OWN_PROGRAM: &str = "quorate";
 const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
@@ -43,7 +45,8 @@ const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 pub const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
-            service add` writes it. The file must be writable by root only. See services.md.",
+            service add` writes it. The file must be writable by root only. A command may name \
+            `quorate` without a path, which runs the service runner's own program. See services.md.",
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
               run: {unit: nginx}\n\
               check: {tcp: \"127.0.0.1:80\"}\n\
@@ -145,6 +148,8 @@ keys! {
         stop: Option<Vec<String>> = COMMAND,
         /// Tests every 2 s whether what `start` has set up is still there.
         check: Option<Vec<String>> = COMMAND,
+        /// Whether `check` is started once, and then answers each test with a line.
+        resident: bool = SWITCH.or("false"),
         /// The user of the programs.
         user: Option<String> = USER,
         /// How long `start`, or the start of the unit, may take.
@@ -159,6 +164,8 @@ keys! {
             COMMAND.required("name the program: `command: [/usr/local/bin/program]`"),
         /// The user of the program.
         user: Option<String> = USER,
+        /// Whether the program is started once, and then reports each position with a line.
+        resident: bool = SWITCH.or("false"),
         /// The interval between two runs.
         interval: Duration = duration(millis(100), hours(1)).or("5s"),
         /// The time limit of one run.
@@ -212,6 +219,7 @@ pub struct ServiceAddress {
 pub struct ServicePosition {
     pub command: Vec<String>,
     pub user: Option<String>,
+    pub is_resident: bool,
     pub interval: Duration,
     pub timeout: Duration,
 }
@@ -550,8 +558,13 @@ fn user(field: &Field<'_>) -> Result<String, ConfigError> {
 /// Reads one step of `run` or `backup`.
 fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
     let table = field.table(&STEP)?;
-    let StepKeys { unit, command, start, stop, check, user, timeout } = StepKeys::read(&table)?;
+    let StepKeys { unit, command, start, stop, check, resident, user, timeout } =
+        StepKeys::read(&table)?;
     let timeout = timeout.unwrap_or(START_TIMEOUT);
+    if resident && check.is_none() {
+        let problem = table.problem_with("resident", "in a step, only `check` can be `resident`");
+        return Err(problem.hint("remove it"));
+    }
 
     // Determine the kind of step. `kind` is the key that selects it, and `allowed` lists the other
     // keys that this kind accepts, for the check further down. A script step (`start` or `stop`)
@@ -565,7 +578,14 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         }
         (None, None) if start.is_some() || stop.is_some() => {
             service_program::refuse_keys(&table)?;
-            return Ok(Step::Script(ScriptStep { start, stop, check, user, timeout }));
+            return Ok(Step::Script(ScriptStep {
+                start,
+                stop,
+                check,
+                is_check_resident: resident,
+                user,
+                timeout,
+            }));
         }
         (None, None) => {
             return Err(table
@@ -600,9 +620,9 @@ pub(super) fn refuse_others(
 }
 
 fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {
-    let PositionKeys { command, user, interval, timeout } =
+    let PositionKeys { command, user, resident, interval, timeout } =
         PositionKeys::read(&field.table(&POSITION)?)?;
-    Ok(ServicePosition { command, user, interval, timeout })
+    Ok(ServicePosition { command, user, is_resident: resident, interval, timeout })
 }
 
 /// Computes the `digest` of a service from the top-level entries of its file. Addresses and routes

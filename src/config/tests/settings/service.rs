@@ -1,7 +1,7 @@
 //! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
 use quorate_config::settings::service::{self, Service, Step};
-use quorate_config::settings::{masks, service_edit};
+use quorate_config::settings::{masks, node, service_edit};
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 
 fn parse(text: &str) -> Service {
@@ -33,6 +33,18 @@ fn an_address_without_a_prefix_length_gets_32_or_128() {
 }
 
 #[test]
+fn only_a_service_file_may_name_quorate_without_a_path() {
+    let text = "health: {command: [quorate, version]}\n";
+    parse(&set(text, &["run.start=quorate version"]));
+
+    let other_program = service::parse("web", "health: {command: [sh]}", "web.yaml").unwrap_err();
+    let other_file = node::parse(&format!("id: alpha\n{text}"), "node.yaml").unwrap_err();
+    for error in [other_program, other_file] {
+        assert!(error.to_string().contains("absolute"), "{error}");
+    }
+}
+
+#[test]
 fn a_mistake_is_reported_with_file_line_and_remedy() {
     for (text, place, expected) in [
         ("stop: 5s\nadress: 192.0.2.10\n", "web.yaml:2:1", "did you mean `address`"),
@@ -58,6 +70,8 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
         ("health: {tcp: \"a:1\", on_fail: down}", "web.yaml:1:", "to `check`"),
         ("address: [fe80::1 dev a, fe80::1]", "web.yaml:1:26", "listed twice"),
         ("address: [fd00::1 dev a, fd00::1 dev b]", "web.yaml:1:26", "listed twice"),
+        ("health: {tcp: \"a:1\", resident: true}", "web.yaml:1:", "only a `command`"),
+        ("run: {start: [/bin/true], resident: true}", "web.yaml:1:", "only `check`"),
         ("route: default", "web.yaml:1:8", "needs `via` or `dev`"),
         ("route: 10.0.0.1/8 dev a", "web.yaml:1:8", "not the first address"),
         ("route: 10.0.0.0/8 via fd00::1", "web.yaml:1:8", "mixes"),

@@ -1,0 +1,111 @@
+//! `quorate redis`: the steps and probes of the recipe for Redis and Valkey (redis.md).
+//!
+//! A primary overwrites its replicas, so a server with older data must not be promoted:
+//!
+//! 1. Every server starts as a replica of an address at which nothing listens. A replica without a
+//!    link to its primary refuses to be copied (NOMASTERLINK), so the other servers keep their data.
+//! 2. A server that has not had such a link since then is promoted only if no running server is, or
+//!    may be, ahead. If it is empty, all other servers have to answer. If it was not the last
+//!    primary, they get two minutes from its start, because that primary may have saved more.
+//! 3. Each promotion raises the epoch, which is stored in a key and so is part of every copy. It is
+//!    the high part of the position. `max_lag_on_failover` therefore excludes a copy of an earlier
+//!    epoch, even while the later copy is switched off.
+//!
+//! Nodes may still run the shell script of 1.0.0, so the key, the mark file and the positions must
+//! keep their formats. The C files that the comments cite are those of Redis.
+
+mod recipe;
+pub(crate) mod dataset;
+pub(crate) mod client;
+pub(crate) mod settings;
+
+use std::path::Path;
+use std::{env, io};
+
+use quorate_config::wire::environment;
+use quorate_supervisor::oneshot::last_line;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::command::CommandGroup::Services;
+use crate::command::{CommandSpec, Operand, Parsed, action, spec};
+use crate::terminal::console::{Console, Outcome};
+use recipe::Recipe;
+use settings::RedisSettings;
+
+const SETTINGS_FILE: &str = "/etc/quorate/redis.conf";
+
+/// A step or a probe. It returns the number to print, if any, or a message for the operator.
+type Task = fn(&mut Recipe<'_>, &mut Console<'_>) -> Result<Option<u64>, String>;
+
+const TASKS: [(&str, Task); 9] = [
+    ("promote", |recipe, console| recipe.promote(console).map(|()| None)),
+    ("demote", |recipe, console| recipe.demote(console).map(|()| None)),
+    ("follow", |recipe, _| recipe.follow().map(|()| None)),
+    ("check-primary", |recipe, _| recipe.check_primary().map(|()| None)),
+    ("check-limits", |recipe, _| recipe.check_limits().map(|()| None)),
+    ("check-replica", |recipe, _| recipe.check_replica().map(|()| None)),
+    ("health", |recipe, _| recipe.health().map(|()| None)),
+    ("audit", |recipe, _| recipe.audit().map(|()| None)),
+    ("position", |recipe, _| recipe.position().map(Some)),
+];
+
+pub(super) const REDIS: CommandSpec = CommandSpec {
+    operand: Operand::OneOrTwo("TASK", "FILE"),
+    about: "The service file of redis.md runs this command for the Redis or Valkey server\n\
+            of this machine. Type only the tasks `health` and `position` yourself, which\n\
+            change nothing. FILE has the settings, and defaults to\n\
+            /etc/quorate/redis.conf.",
+    exits: &[(1, "the task has failed; see the message")],
+    examples: "quorate redis health",
+    ..spec("redis", Services, "run a step or probe of the Redis recipe", parse)
+};
+
+fn parse(args: &mut Args) -> Parsed {
+    let name = args.operand()?.unwrap_or_default();
+    let Some((_, task)) = TASKS.into_iter().find(|(known, _)| *known == name) else {
+        let names = TASKS.map(|(known, _)| known).join(", ");
+        return Err(args.error(format!("TASK must be one of {names}")));
+    };
+    let file = args.operands.pop().unwrap_or_else(|| SETTINGS_FILE.into());
+
+    action(move |_, console| {
+        let is_resident = env::var_os(environment::RESIDENT).is_some();
+        let mode = if is_resident { answer_questions } else { run_once };
+        mode(task, Path::new(&file), console)
+    })
+}
+
+fn run_once(task: Task, file: &Path, console: &mut Console<'_>) -> Outcome {
+    match perform(task, file, console) {
+        Ok(None) => {}
+        Ok(Some(position)) => console.print(&format!("{position}\n"))?,
+        // A `Failure` would begin with the program's name, which the service runner adds too.
+        Err(why) => {
+            console.note(&why);
+            return Ok(Exit::No);
+        }
+    }
+    Ok(Exit::Done)
+}
+
+/// Runs `task` as a resident probe: once for each line of standard input.
+fn answer_questions(task: Task, file: &Path, console: &mut Console<'_>) -> Outcome {
+    for question in io::stdin().lines() {
+        let id = question
+            .map_err(|error| Failure::new(Exit::No, format!("cannot read a question: {error}")))?;
+        let answer = match perform(task, file, console) {
+            Ok(None) => format!("{id} 0\n"),
+            Ok(Some(position)) => format!("{id} 0 {position}\n"),
+            Err(why) => format!("{id} 1 {}\n", last_line(why.as_bytes()).unwrap_or_default()),
+        };
+        console.print(&answer)?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Each run has new connections, because an old one would not show that the server rejects new
+/// clients.
+fn perform(task: Task, file: &Path, console: &mut Console<'_>) -> Result<Option<u64>, String> {
+    task(&mut Recipe::new(&RedisSettings::read(file)?), console)
+}
