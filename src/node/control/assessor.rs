@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{bounded, never, select};
 use quorate_config::assessment::{self, SelfReports};
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::SelfReport;
 use quorate_supervisor::child_limits;
@@ -59,7 +60,9 @@ impl Control {
             if let Some(services) = &self.services {
                 services.ping();
             }
-            self.examine_if_due(&status, !last_report.findings.is_empty());
+            // Only a restart frees the node of this notice, so it is no reason to look more often.
+            let had_findings = last_report.findings.iter().any(|it| it.code != Code::HttpPortTaken);
+            self.examine_if_due(&status, had_findings);
             self.compare_clocks_if_due(&status);
             let own = self.self_report(&view, &status);
 
