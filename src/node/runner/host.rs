@@ -93,6 +93,10 @@ impl Host {
             return;
         };
 
+        for run in self.runs.values_mut() {
+            run.adopt_stop_time(new);
+        }
+
         // Restart the `health` probes if they have changed. If the `check` probes have changed,
         // only stop them, because the state machine decides when they start.
         if old.as_ref().is_none_or(|old| old.health != new.health) {

@@ -365,6 +365,7 @@ impl StepRun {
             has_run_stop: self.has_run_stop,
             failure: self.failure.clone(),
             transition: self.unit_restarts.transition,
+            transition_noticed_after: self.unit_restarts.noticed_after,
             unit_restarts: self.unit_restarts.count,
             awaits_unit_check: self.requested_check.is_some(),
         }

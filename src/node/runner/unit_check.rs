@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use quorate_protocol::types::Moment;
+use quorate_system::init::Init;
 
 use crate::runner::launcher::Launcher;
 use crate::runner::probes::{ProbeThread, UNITS_INTERVAL, UnitTraces};
@@ -11,6 +12,8 @@ use crate::runner::probes::{ProbeThread, UNITS_INTERVAL, UnitTraces};
 /// The maximum age of a unit's traces (the files and processes that show its state). An older
 /// reading is ignored, because the thread that reads the traces may be blocked on a disk.
 const TRACES_VALID_FOR: Duration = UNITS_INTERVAL.saturating_add(Duration::from_secs(1));
+/// The longest time for which checks are skipped under systemd, whose traces may not show a stop.
+const SYSTEMD_SKIP_MAX: Duration = Duration::from_secs(30);
 
 /// The state that decides whether the next periodic check of a unit can be skipped.
 #[derive(Debug)]
@@ -18,6 +21,9 @@ pub(super) struct UnitCheck {
     /// The thread that watches the unit's *traces*, the files and processes that indicate its
     /// state.
     traces: ProbeThread<Option<UnitTraces>>,
+    is_systemd: bool,
+    /// How long the unit may take to stop. A stop must be noticed before that time is over.
+    pub(super) stop_time: Duration,
     /// When the last check began.
     began: Option<Moment>,
     /// Whether the most recent check that was due has been skipped.
@@ -25,8 +31,14 @@ pub(super) struct UnitCheck {
 }
 
 impl UnitCheck {
-    pub(super) fn start(name: &str, launcher: &Launcher) -> Self {
-        Self { traces: ProbeThread::unit_traces(name, launcher), began: None, has_skipped: false }
+    pub(super) fn start(name: &str, stop_time: Duration, launcher: &Launcher) -> Self {
+        Self {
+            traces: ProbeThread::unit_traces(name, launcher),
+            is_systemd: Init::running() == Some(Init::Systemd),
+            stop_time,
+            began: None,
+            has_skipped: false,
+        }
     }
 
     /// Returns whether a check that is due can be skipped. It can if the last check has passed
@@ -47,13 +59,16 @@ impl UnitCheck {
     }
 
     /// Returns whether the unit has stayed unchanged since the last check began, judging by its
-    /// state files and processes. Returns false if those have not been read recently.
+    /// state files and processes. Returns false if those have not been read recently, or if that
+    /// check is too old.
     fn is_unchanged(&self, now: Moment) -> bool {
         let Some(traces) = self.traces.latest() else { return false };
         let Some(began) = self.began else { return false };
 
         let was_checked_after_last_change = began.may_have_reached(traces.unchanged_since);
         let are_traces_stale = now.may_have_reached(traces.read.after(TRACES_VALID_FOR));
-        was_checked_after_last_change && !are_traces_stale
+        let skip_max = SYSTEMD_SKIP_MAX.min(self.stop_time / 2);
+        let is_check_stale = self.is_systemd && now.may_have_reached(began.after(skip_max));
+        was_checked_after_last_change && !are_traces_stale && !is_check_stale
     }
 }

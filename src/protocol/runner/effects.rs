@@ -98,6 +98,8 @@ pub struct StepProgress {
     pub failure: Option<StepFailure>,
     /// What the init system is doing with the step's unit, without an order from the runner.
     pub transition: Option<UnitTransition>,
+    /// How long `transition` had lasted when the runner first saw it.
+    pub transition_noticed_after: Duration,
     /// How often the init system has been seen to restart the step's unit.
     pub unit_restarts: u32,
     /// Whether the result of a [`StepOrder::CheckUnit`] is still missing.

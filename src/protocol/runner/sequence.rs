@@ -115,7 +115,8 @@ impl Run {
             None => return,
         };
 
-        if now.waited_since(self.transition_since) >= allowed {
+        let remaining = allowed.saturating_sub(self.progress.transition_noticed_after);
+        if now.waited_since(self.transition_since) >= remaining {
             let message = format!("{step}: it did not {verb} within {}s", allowed.as_secs());
             self.progress
                 .failure

@@ -25,9 +25,10 @@
 
 use std::time::Duration;
 
+use quorate_config::settings::service::Service;
 use quorate_config::settings::{duration, masks};
 use quorate_protocol::runner::definition::{ScriptStep, Step};
-use quorate_protocol::runner::effects::FailureCause;
+use quorate_protocol::runner::effects::{FailureCause, UnitTransition};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
@@ -122,9 +123,20 @@ impl StepRun {
         }
     }
 
+    /// Applies the `stop` time of a changed `service` to the checks of a unit that belongs to it.
+    pub(in crate::runner) fn adopt_stop_time(&mut self, service: &Service) {
+        if let Some(check) = &mut self.unit_check
+            && service.name == self.applied.context.service
+        {
+            check.stop_time = service.stop;
+        }
+    }
+
     fn check_if_due(&mut self, now: Moment, host: &StepHost) {
         if let Step::Unit { name, .. } = &self.applied.step {
-            self.unit_check.get_or_insert_with(|| UnitCheck::start(name, &host.launcher));
+            let stop_time = self.applied.context.stop_time();
+            self.unit_check
+                .get_or_insert_with(|| UnitCheck::start(name, stop_time, &host.launcher));
         }
 
         // Periodic checks of a unit are skipped while its state files and processes look unchanged.
@@ -304,13 +316,20 @@ impl StepRun {
                 self.unit_restarts.note_running(start_time);
                 self.count_check(None);
             }
-            Some(UnitActivity::InTransition(seen)) => {
-                self.is_verified = false;
-                self.failed_checks = 0;
-                self.unit_restarts.note_transition(seen);
+            Some(UnitActivity::Stopping { elapsed }) => {
+                self.follow_transition(UnitTransition::Stopping, elapsed)
+            }
+            Some(UnitActivity::Starting) => {
+                self.follow_transition(UnitTransition::Starting, Duration::ZERO)
             }
             None => self.count_check(Some("its check reported no state".to_owned())),
         }
+    }
+
+    fn follow_transition(&mut self, seen: UnitTransition, elapsed: Duration) {
+        self.is_verified = false;
+        self.failed_checks = 0;
+        self.unit_restarts.note_transition(seen, elapsed);
     }
 
     /// Counts the result of a check. The step is down after `CHECK_FAILURES_MAX` failures in a row,

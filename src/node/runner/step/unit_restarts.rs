@@ -1,6 +1,8 @@
 //! Follows the stops and restarts that the init system performs on the unit of a running step, as
 //! for `systemctl restart` (R296).
 
+use std::time::Duration;
+
 use quorate_protocol::runner::effects::UnitTransition;
 
 /// What the checks of one unit have shown about its restarts.
@@ -8,6 +10,8 @@ use quorate_protocol::runner::effects::UnitTransition;
 pub(super) struct UnitRestarts {
     /// The phase of the stop or restart in progress.
     pub(super) transition: Option<UnitTransition>,
+    /// How long that phase had lasted when a check first saw it.
+    pub(super) noticed_after: Duration,
     /// The highest `start_time` that a check has reported.
     start_time: Option<u64>,
     /// The number of restarts that have succeeded.
@@ -15,10 +19,13 @@ pub(super) struct UnitRestarts {
 }
 
 impl UnitRestarts {
-    /// Notes that the unit is in the phase `seen`. The phase only advances, so a unit that never
-    /// comes up cannot renew its time.
-    pub(super) fn note_transition(&mut self, seen: UnitTransition) {
-        self.transition = self.transition.max(Some(seen));
+    /// Notes that the unit has been in the phase `seen` for `elapsed`. The phase only advances, so a
+    /// unit that never comes up cannot renew its time.
+    pub(super) fn note_transition(&mut self, seen: UnitTransition, elapsed: Duration) {
+        if Some(seen) > self.transition {
+            self.transition = Some(seen);
+            self.noticed_after = elapsed;
+        }
     }
 
     /// Notes that the unit runs. A later `start_time` reveals a restart between two checks.

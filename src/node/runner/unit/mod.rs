@@ -90,9 +90,13 @@ impl Unit<'_> {
     pub(super) fn activity(self) -> Result<UnitActivity, UnitFault> {
         let states = self.states()?;
         if let Some(transition) = states.iter().filter_map(|it| it.transition).min() {
+            let elapsed = states.iter().map(|it| it.stopping_for).max().unwrap_or_default();
             // The restart of one part does not excuse the crash of another.
             self.expect_running(states.into_iter().filter(|it| it.has_crashed).collect())?;
-            return Ok(UnitActivity::InTransition(transition));
+            return Ok(match transition {
+                UnitTransition::Stopping => UnitActivity::Stopping { elapsed },
+                UnitTransition::Starting => UnitActivity::Starting,
+            });
         }
 
         let start_time = states.iter().filter_map(|it| it.start_time).max().unwrap_or(0);
@@ -256,24 +260,30 @@ pub(super) enum UnitActivity {
     Running {
         start_time: u64,
     },
-    InTransition(UnitTransition),
+    /// The stop has taken at least `elapsed` so far.
+    Stopping {
+        elapsed: Duration,
+    },
+    Starting,
 }
 
 impl UnitActivity {
     pub(super) fn line(self) -> String {
         match self {
             Self::Running { start_time } => format!("running since {start_time}"),
-            Self::InTransition(UnitTransition::Stopping) => "stopping".to_owned(),
-            Self::InTransition(UnitTransition::Starting) => "starting".to_owned(),
+            Self::Stopping { elapsed } => format!("stopping for {}", elapsed.as_millis()),
+            Self::Starting => "starting".to_owned(),
         }
     }
 
     pub(super) fn parse(line: &str) -> Option<Self> {
-        Some(match line {
-            "stopping" => Self::InTransition(UnitTransition::Stopping),
-            "starting" => Self::InTransition(UnitTransition::Starting),
-            _ => Self::Running { start_time: line.strip_prefix("running since ")?.parse().ok()? },
-        })
+        match line.rsplit_once(' ') {
+            Some(("running since", time)) => Some(Self::Running { start_time: time.parse().ok()? }),
+            Some(("stopping for", ms)) => {
+                Some(Self::Stopping { elapsed: Duration::from_millis(ms.parse().ok()?) })
+            }
+            _ => (line == "starting").then_some(Self::Starting),
+        }
     }
 }
 
@@ -318,6 +328,8 @@ struct MemberState {
     state: UnitState,
     /// Set during an orderly stop or restart, but not while the init system handles a crash.
     transition: Option<UnitTransition>,
+    /// For how long the unit is known to have been stopping.
+    stopping_for: Duration,
     /// Whether the unit has failed, and no requested stop or restart explains that.
     has_crashed: bool,
     /// When the unit was started, by a clock of the init system. `None` unless that start is known

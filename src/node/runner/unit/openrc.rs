@@ -13,6 +13,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::init::Init;
@@ -110,6 +111,7 @@ pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
         states.push(MemberState {
             state,
             transition,
+            stopping_for: Duration::ZERO,
             has_crashed: state == UnitState::Crashed && transition.is_none(),
             start_time: start_time(&name),
             name,

@@ -10,6 +10,7 @@ mod old_session;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::init::Init;
@@ -70,6 +71,7 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
         name: name.to_owned(),
         state,
         transition,
+        stopping_for: Duration::ZERO,
         has_crashed: state == UnitState::Crashed,
         start_time: None,
     };

@@ -1,5 +1,5 @@
 //! Controls systemd units through `systemctl`. The child module `properties` reads the state of a
-//! single unit, and `bus` notices a change of that state.
+//! single unit.
 //!
 //! systemd reports the state of each unit in isolation, which can be misleading. For example,
 //! Debian's postgresql.service only runs `/bin/true`. It becomes inactive long before the database
@@ -25,7 +25,6 @@
 //! | `can_be_a_part` | is a stoppable service, mount or trigger, or a target defined in /etc |
 
 mod properties;
-mod bus;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -33,6 +32,7 @@ use std::time::Duration;
 
 use quorate_system::clock::pause;
 use quorate_system::init::Init;
+use quorate_system::procfs;
 use rustix::process::Signal;
 
 use self::properties::{Member, RESTARTS_WITH, STARTED_BY, STARTS, TIED, show};
@@ -43,6 +43,7 @@ use super::{
 
 /// The interval at which `start` checks whether the unit's parts have finished starting.
 const START_POLL: Duration = Duration::from_millis(50);
+const SYSTEMD_PID: i32 = 1;
 
 /// Starts the unit and waits for its parts. Returns whether the start commands succeeded.
 pub(super) fn start(name: &str) -> Result<bool, String> {
@@ -84,6 +85,7 @@ pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
             name: name.to_owned(),
             state: member.state(),
             transition,
+            stopping_for: member.stopping_for().unwrap_or_default(),
             has_crashed: member.has_crashed() && transition.is_none() && !is_unit_stopping,
             start_time: member.requested_start_time(),
         }
@@ -102,29 +104,31 @@ pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
     Ok(Family::of(name)?.members.into_iter().map(|member| member.name).collect())
 }
 
-/// Returns a fingerprint that changes with the state of the unit `name`. For an inactive service,
-/// it consists of the modification stamps of two directories:
+/// Returns a fingerprint that changes when the service `name` starts or ends. It consists of:
 ///
-/// - /run/systemd/units, in which systemd creates a symlink as soon as a service starts its first
-///   process (`unit_export_state_files` in src/core/unit.c);
-/// - /run/systemd/generator, which `systemctl daemon-reload` replaces.
+/// - the stamp of /run/systemd/units, in which systemd creates a symlink as soon as a service starts
+///   its first process (`unit_export_state_files` in src/core/unit.c);
+/// - the stamp of /run/systemd/generator, which `systemctl daemon-reload` replaces;
+/// - for an active service, the children of systemd. The main process and an `ExecStop=` command are
+///   among them, and systemd updates the unit before it reaps one (`manager_dispatch_sigchld` in
+///   src/core/manager.c).
 ///
-/// No file shows that a service is stopping, or that a socket is listening. For all other units,
-/// the fingerprint therefore includes the time of the last change of state. Returns `None` if
-/// systemd does not report that.
+/// Nothing shows that systemd has signalled a main process that is still running, so `UnitCheck`
+/// asks about that from time to time.
+///
+/// Returns `None` for units that are not services, because no file shows, for example, that a socket
+/// is listening.
 pub(super) fn traces(name: &str) -> Option<String> {
-    let units = Path::new("/run/systemd/units");
-    let changes = stamp(units)?;
-    let is_active = units.join(format!("invocation:{name}")).is_symlink();
-    let reloads = stamp("/run/systemd/generator");
-    if name.ends_with(".service") && !is_active {
-        return Some(format!("{changes:?} {reloads:?}"));
+    if !name.ends_with(".service") {
+        return None;
     }
 
-    let changed_at = bus::last_state_change(name)
-        .inspect_err(|error| log::debug!("cannot query systemd directly about {name}: {error}"))
-        .ok()?;
-    Some(format!("{changes:?} {reloads:?} {changed_at}"))
+    let units = Path::new("/run/systemd/units");
+    let changes = stamp(units)?;
+    let reloads = stamp("/run/systemd/generator");
+    let is_active = units.join(format!("invocation:{name}")).is_symlink();
+    let children = if is_active { procfs::children_of(SYSTEMD_PID).ok()? } else { Vec::new() };
+    Some(format!("{changes:?} {reloads:?} {children:?}"))
 }
 
 pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {

@@ -2,8 +2,7 @@
 //!
 //! Only the init system's tools can say whether a unit is running, but each query starts up to a
 //! dozen processes. The tools derive their answer from certain files and processes, the unit's
-//! *traces*. As long as those stay the same, the last answer can be reused. Under systemd, the
-//! traces include one property that is read from its socket.
+//! *traces*. As long as those stay the same, the last answer can be reused.
 
 use quorate_system::init::Init;
 

@@ -9,7 +9,7 @@ use crate::support::skipping::{NO_OOM_SCORE, skip};
 /// keeps the shell from replacing itself with `sleep`.
 const QUIET: &str = "sleep 100000; :";
 /// A script that prints how many processes the machine starts within 18 s. That is longer than the
-/// interval of any periodic check of a unit.
+/// interval of the repeated examination of a unit.
 ///
 /// Process ids are assigned sequentially, so the script takes the difference between a new id at
 /// the end and one at the start. It subtracts 2 for the processes that it starts itself.
@@ -42,10 +42,10 @@ pub(super) fn await_running(machine: &Machine) {
 
 /// Waits for a period of 18 s in which the machine starts no process. The script `COUNT_PROCESSES`
 /// measures one such period per attempt.
-fn await_quiet(machine: &Machine) {
+pub(super) fn await_quiet(machine: &Machine) {
     machine.write("count", COUNT_PROCESSES);
-    // The repeated examination runs `systemctl` every 15 s.
-    let allowed = if machine.init == "systemd" { 2 } else { 0 };
+    // The repeated examination runs `systemctl` every 15 s. A check every 30 s takes two processes.
+    let allowed = if machine.init == "systemd" { 4 } else { 0 };
     eventually("no process is started", || {
         machine.must("/count").trim().parse::<u32>().unwrap() <= allowed
     });

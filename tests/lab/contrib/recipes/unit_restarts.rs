@@ -6,7 +6,7 @@ use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 
 use super::eventually;
 use super::inits::{INITS, Machine};
-use super::unit_cost::{await_running, machine_with_unit};
+use super::unit_cost::{await_quiet, await_running, machine_with_unit};
 use super::unit_logs::start_journal;
 use crate::support::command::Running;
 use crate::support::load::side_by_side;
@@ -142,6 +142,24 @@ fn a_restart_that_outlasts_the_stop_time_is_forced() {
 
 /// R296
 #[test]
+fn a_hanging_stop_that_leaves_no_trace_is_forced_without_a_check() {
+    let Some(machine) = machine_with_unit("systemd", |machine| {
+        machine.define("app", "trap '' TERM; sleep 1000; :");
+        let patient = "[Service]\nTimeoutStopSec=1h\n";
+        machine.write("etc/systemd/system/app.service.d/patient.conf", patient);
+    }) else {
+        return;
+    };
+    await_quiet(&machine);
+    machine.must("quorate service set shop stop=8s");
+
+    machine.must("systemctl stop --no-block app");
+    await_event(&machine, "did not stop within 8s, and is stopped by force");
+    await_running(&machine);
+}
+
+/// R296
+#[test]
 fn the_loss_of_the_daemon_ends_a_restart_in_either_phase() {
     let in_stop = INITS.map(|init| (init, "stop"));
     side_by_side(
@@ -176,6 +194,7 @@ fn a_crashed_unit_gets_no_time_for_its_slow_cleanup() {
     }) else {
         return;
     };
+    await_quiet(&machine);
 
     machine.kill("^/usr/local/bin/app");
     await_event(&machine, "it was not running (changing)");

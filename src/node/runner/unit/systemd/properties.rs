@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::runner::effects::UnitTransition;
-use quorate_system::cgroup;
 use quorate_system::procfs::Snapshot;
+use quorate_system::{cgroup, clock};
 
 use crate::runner::examination::may_be_on_volume;
 use crate::runner::unit::{UnitState, capture, failure_text, processes_in, stdout};
@@ -30,7 +30,7 @@ pub(super) const RESTARTS_WITH: [&str; 4] = ["Requires", "Requisite", "BindsTo",
 const OTHER_PROPERTIES: &str = "Id,LoadState,ActiveState,UnitFileState,FragmentPath,Job,After,\
     CanStop,Type,RemainAfterExit,ExecStart,ExecStop,ControlPID,ControlGroup,Slice,\
     ConditionResult,ConditionTimestampMonotonic,SubState,Result,NRestarts,\
-    ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic";
+    ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic,StateChangeTimestampMonotonic";
 /// The properties that give a unit a view of the file system that differs from the host's
 /// (systemd.exec(5)).
 const OWN_FILES: [&str; 6] = [
@@ -131,6 +131,13 @@ impl Member {
             }
             _ => None,
         }
+    }
+
+    /// Returns for how long the unit has been in its present phase of a stop.
+    pub(super) fn stopping_for(&self) -> Option<Duration> {
+        let since = self.number("StateChangeTimestampMonotonic")?;
+        let elapsed = Duration::from_micros(clock::monotonic_us().saturating_sub(since));
+        self.is_deactivating().then_some(elapsed)
     }
 
     /// Returns whether the unit has failed, or is being started by `Restart=`. A unit that has failed
