@@ -118,6 +118,14 @@ fn the_last_value_of_a_directive_counts() {
 }
 
 #[test]
+fn the_password_may_be_in_the_variable_of_either_client() {
+    for name in ["REDISCLI_AUTH", "VALKEYCLI_AUTH"] {
+        let read = settings(&format!("servers=alpha\n{name}=secret"), b"").unwrap();
+        assert_eq!(read.password, b"secret", "{name}");
+    }
+}
+
+#[test]
 fn cli_may_name_a_standard_client_but_no_wrapper() {
     let place = tempfile::tempdir().unwrap();
     let folder = place.path().display();
@@ -125,7 +133,7 @@ fn cli_may_name_a_standard_client_but_no_wrapper() {
     fs::write(place.path().join("valkey-cli"), "\x7fELF").unwrap();
     let refusal = |cli| settings(&format!("servers=alpha\nPATH={folder}\ncli={cli}"), b"").err();
 
-    for cli in ["valkey-cli", "/nonexistent/redis-cli"] {
+    for cli in ["valkey-cli", "redis6-cli", "/nonexistent/redis-cli"] {
         assert_eq!(refusal(cli), None);
     }
     let script = format!("{folder}/redis-cli");

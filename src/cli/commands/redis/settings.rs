@@ -18,7 +18,8 @@ pub(super) const NOWHERE: [&str; 2] = ["127.0.0.1", "1"];
 const CONFIG_DEFAULT: &str = "/etc/redis/redis.conf";
 const PORT_DEFAULT: u16 = 6379;
 /// The variables of the settings file that have an effect.
-const VARIABLES: [&str; 5] = ["servers", "config", "cli", "PATH", "REDISCLI_AUTH"];
+const VARIABLES: [&str; 6] =
+    ["servers", "config", "cli", "PATH", "REDISCLI_AUTH", "VALKEYCLI_AUTH"];
 /// How long a shell may take to evaluate the settings file.
 const SHELL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -75,9 +76,10 @@ impl RedisSettings {
             .read_directives()
             .map_err(|error| format!("cannot read {config}: {error}; check `config` in {file}"))?;
 
-        // redis-cli reads this variable (`parseEnv` in redis-cli.c), so a file for 1.0.0 may set it.
+        // The clients read these variables (see their `--help`), so a file for 1.0.0 may set one.
         if settings.password.is_empty() {
-            settings.password = variable("REDISCLI_AUTH").unwrap_or_default().into();
+            let password = variable("VALKEYCLI_AUTH").or(variable("REDISCLI_AUTH"));
+            settings.password = password.unwrap_or_default().into();
         }
         Ok(settings)
     }
@@ -166,7 +168,9 @@ fn evaluate(path: &Path) -> io::Result<Variables> {
 /// Returns whether `cli` is anything but a standard client, which need not be installed. A wrapper
 /// may add TLS or a user, or lead to another server, so it must not be ignored.
 fn is_wrapper(cli: &str, search_path: &str) -> bool {
-    if !matches!(cli.rsplit('/').next(), Some("redis-cli" | "valkey-cli")) {
+    // Some distributions put the version into the name, as in redis6-cli.
+    let name = cli.rsplit('/').next().unwrap_or(cli).replace(|c: char| c.is_ascii_digit(), "");
+    if !matches!(name.as_str(), "redis-cli" | "valkey-cli" | "keydb-cli") {
         return true;
     }
 
