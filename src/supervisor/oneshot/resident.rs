@@ -60,10 +60,10 @@ impl ResidentProgram {
         }
 
         let printed = String::from_utf8_lossy(&stdout);
-        let Some((code, text)) = parse_answer(&printed, id) else {
+        let (code, text) = parse_answer(&printed, id).map_err(|flaw| {
             let line = last_line(&stdout).unwrap_or_default();
-            return Err(format!("its answer is not one line of `ID CODE [TEXT]`: {line}"));
-        };
+            format!("its answer {flaw}: {line}")
+        })?;
         let took = crate::now().held_since(began);
         let end = ExitStatus::Code(code.into());
         Ok(Ran { end, took, stdout: text.into(), stderr: text.into() })
@@ -91,10 +91,15 @@ fn why_unanswered(end: ExitStatus, stderr: &[u8], timeout: Duration) -> String {
     }
 }
 
-/// Returns the code and the text, if `printed` is exactly one answer to the question `id`.
-fn parse_answer(printed: &str, id: u64) -> Option<(u8, &str)> {
-    let line = printed.strip_suffix('\n').filter(|line| !line.contains('\n'))?;
-    let rest = line.strip_prefix(&format!("{id} "))?;
+/// Returns the code and the text, or says why `printed` is not one answer to the question `id`.
+fn parse_answer(printed: &str, id: u64) -> Result<(u8, &str), &'static str> {
+    const MALFORMED: &str = "is not one line of `ID CODE [TEXT]`";
+    let (line, further) = printed.split_once('\n').ok_or("is too long")?;
+    if !further.is_empty() {
+        return Err("has several lines, of which the last is");
+    }
+
+    let rest = line.trim_end().strip_prefix(&format!("{id} ")).ok_or(MALFORMED)?;
     let (code, text) = rest.split_once(' ').unwrap_or((rest, ""));
-    Some((code.parse().ok()?, text))
+    Ok((code.parse().map_err(|_| MALFORMED)?, text))
 }

@@ -71,9 +71,9 @@ fn a_timeout_an_exit_or_a_wrong_answer_fails_the_probe_and_replaces_the_program(
         ("sleep 1000", "timed out after 2s"),
         ("echo done >&2; exit 0", "exited with code 0, although it is `resident`: done"),
         ("echo 1 0 stale", "[TEXT]`: 1 0 stale"),
-        ("printf '%s 0\\nsurplus\\n' $id", "[TEXT]`: surplus"),
+        ("printf '%s 0\\nsurplus\\n' $id", "the last is: surplus"),
         ("echo $id fine", " fine"),
-        ("yes | tr -d '\\n'", "[TEXT]`: yyy"),
+        ("yes | tr -d '\\n'", "is too long: yyy"),
     ] {
         let pid = await_resident(&scene);
         install(&scene, "reply", reply);
