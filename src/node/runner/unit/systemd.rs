@@ -36,6 +36,7 @@ use quorate_system::procfs;
 use rustix::process::Signal;
 
 use self::properties::{Member, RESTARTS_WITH, STARTED_BY, STARTS, TIED, show};
+use super::watch::WatchedUnit;
 use super::{
     JobOrder, MemberState, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate,
     has_no_parts, missing, outlives, signal_all, stamp, starts_at_boot, succeeds,
@@ -99,12 +100,14 @@ pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(Family::of(name)?.why_not_stopped()?.is_none())
 }
 
-/// Returns the full names of the unit and its parts.
-pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
-    Ok(Family::of(name)?.members.into_iter().map(|member| member.name).collect())
+/// Returns the unit and its parts, with their full names.
+pub(super) fn family(name: &str) -> Result<Vec<WatchedUnit>, String> {
+    let watched =
+        |it: Member| WatchedUnit { can_notify: it.get("NotifyAccess") != "none", name: it.name };
+    Ok(Family::of(name)?.members.into_iter().map(watched).collect())
 }
 
-/// Returns a fingerprint that changes when the service `name` starts or ends. It consists of:
+/// Returns a fingerprint that changes when the service `unit` starts or ends. It consists of:
 ///
 /// - the stamp of /run/systemd/units, in which systemd creates a symlink as soon as a service starts
 ///   its first process (`unit_export_state_files` in src/core/unit.c);
@@ -117,16 +120,17 @@ pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
 /// asks about that from time to time.
 ///
 /// Returns `None` for units that are not services, because no file shows, for example, that a socket
-/// is listening.
-pub(super) fn traces(name: &str) -> Option<String> {
-    if !name.ends_with(".service") {
-        return None;
-    }
-
+/// is listening. Also returns `None` for an active service that can send `STOPPING=1` or miss its
+/// watchdog (sd_notify(3)). Unlike a requested stop, that is a failure at once.
+pub(super) fn traces(unit: &WatchedUnit) -> Option<String> {
     let units = Path::new("/run/systemd/units");
     let changes = stamp(units)?;
     let reloads = stamp("/run/systemd/generator");
-    let is_active = units.join(format!("invocation:{name}")).is_symlink();
+    let is_active = units.join(format!("invocation:{}", unit.name)).is_symlink();
+    if !unit.name.ends_with(".service") || (is_active && unit.can_notify) {
+        return None;
+    }
+
     let children = if is_active { procfs::children_of(SYSTEMD_PID).ok()? } else { Vec::new() };
     Some(format!("{changes:?} {reloads:?} {children:?}"))
 }

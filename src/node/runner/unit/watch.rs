@@ -19,13 +19,20 @@ pub(in crate::runner) enum TraceChange {
     Inconclusive,
 }
 
+/// A unit, or one of its parts.
+#[derive(Debug)]
+pub(super) struct WatchedUnit {
+    pub(super) name: String,
+    /// Whether its program can change its state by a message to the init system.
+    pub(super) can_notify: bool,
+}
+
 /// Watches the traces of one unit and its parts for changes.
 #[derive(Debug)]
 pub(in crate::runner) struct UnitWatch {
     name: String,
-    /// The names of the unit and its parts. The list is empty until the init system has been
-    /// queried.
-    family: Vec<String>,
+    /// The unit and its parts. The list is empty until the init system has been queried.
+    family: Vec<WatchedUnit>,
     /// The traces of each unit in `family`, as they were last read. `None` if they have not been
     /// read yet, or were inconclusive.
     last: Option<Vec<String>>,
@@ -72,19 +79,20 @@ impl UnitWatch {
     /// Returns a fingerprint of the state files and processes of each unit in `family`. Returns
     /// `None` if they do not show the state of every unit.
     fn traces(&self, init: Init) -> Option<Vec<String>> {
-        let member_traces = match init {
-            Init::Systemd => systemd::traces,
-            Init::OpenRc => openrc::traces,
-            Init::Runit => runit::traces,
+        let member_traces = |member: &WatchedUnit| match init {
+            Init::Systemd => systemd::traces(member),
+            Init::OpenRc => openrc::traces(&member.name),
+            Init::Runit => runit::traces(&member.name),
         };
-        self.family.iter().map(|member| member_traces(member)).collect()
+        self.family.iter().map(member_traces).collect()
     }
 }
 
-fn family(init: Init, name: &str) -> Result<Vec<String>, String> {
-    match init {
-        Init::Systemd => systemd::family(name),
-        Init::OpenRc => openrc::family(name),
-        Init::Runit => Ok(vec![name.to_owned()]),
-    }
+fn family(init: Init, name: &str) -> Result<Vec<WatchedUnit>, String> {
+    let names = match init {
+        Init::Systemd => return systemd::family(name),
+        Init::OpenRc => openrc::family(name)?,
+        Init::Runit => vec![name.to_owned()],
+    };
+    Ok(names.into_iter().map(|name| WatchedUnit { name, can_notify: false }).collect())
 }

@@ -43,12 +43,25 @@ pub(super) fn await_running(machine: &Machine) {
 /// Waits for a period of 18 s in which the machine starts no process. The script `COUNT_PROCESSES`
 /// measures one such period per attempt.
 pub(super) fn await_quiet(machine: &Machine) {
-    machine.write("count", COUNT_PROCESSES);
     // The repeated examination runs `systemctl` every 15 s. A check every 30 s takes two processes.
     let allowed = if machine.init == "systemd" { 4 } else { 0 };
-    eventually("no process is started", || {
-        machine.must("/count").trim().parse::<u32>().unwrap() <= allowed
-    });
+    eventually("no process is started", || count_processes(machine) <= allowed);
+}
+
+fn count_processes(machine: &Machine) -> u32 {
+    machine.write("count", COUNT_PROCESSES);
+    machine.must("/count").trim().parse().unwrap()
+}
+
+/// No file or process shows that the watchdog of a unit has expired.
+#[test]
+fn systemd_is_still_queried_about_a_unit_with_a_watchdog() {
+    let Some(machine) = machine_with_unit("systemd", |it| it.define("app", QUIET)) else { return };
+    await_quiet(&machine);
+
+    machine.write("etc/systemd/system/app.service.d/watchdog.conf", "[Service]\nWatchdogSec=1h\n");
+    machine.must("systemctl daemon-reload");
+    eventually("the unit is checked repeatedly", || count_processes(&machine) >= 14);
 }
 
 #[test]

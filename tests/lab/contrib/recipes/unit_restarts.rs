@@ -144,7 +144,7 @@ fn a_restart_that_outlasts_the_stop_time_is_forced() {
 #[test]
 fn a_hanging_stop_that_leaves_no_trace_is_forced_without_a_check() {
     let Some(machine) = machine_with_unit("systemd", |machine| {
-        machine.define("app", "trap '' TERM; sleep 1000; :");
+        machine.define("app", r#"trap "" TERM; sleep 1000; :"#);
         let patient = "[Service]\nTimeoutStopSec=1h\n";
         machine.write("etc/systemd/system/app.service.d/patient.conf", patient);
     }) else {

@@ -29,7 +29,7 @@ pub(super) const RESTARTS_WITH: [&str; 4] = ["Requires", "Requisite", "BindsTo",
 /// The remaining properties that `show` queries, in addition to the lists of related units.
 const OTHER_PROPERTIES: &str = "Id,LoadState,ActiveState,UnitFileState,FragmentPath,Job,After,\
     CanStop,Type,RemainAfterExit,ExecStart,ExecStop,ControlPID,ControlGroup,Slice,\
-    ConditionResult,ConditionTimestampMonotonic,SubState,Result,NRestarts,\
+    ConditionResult,ConditionTimestampMonotonic,SubState,Result,NRestarts,NotifyAccess,\
     ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic,StateChangeTimestampMonotonic";
 /// The properties that give a unit a view of the file system that differs from the host's
 /// (systemd.exec(5)).
