@@ -61,6 +61,7 @@ fn systemd_is_still_queried_about_a_unit_with_a_watchdog() {
 
     machine.write("etc/systemd/system/app.service.d/watchdog.conf", "[Service]\nWatchdogSec=1h\n");
     machine.must("systemctl daemon-reload");
+    machine.order("restart", "app");
     eventually("the unit is checked repeatedly", || count_processes(&machine) >= 14);
 }
 
