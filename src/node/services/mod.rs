@@ -109,7 +109,8 @@ pub struct Services {
 /// | `files` | `list_files`: at startup, on a reload, and when a runner disconnects |
 /// | `is_attached` | set by `attach`, cleared by `detach` (both in `session`) |
 /// | `last_report`, `readings` | `replace_report`; `detach` clears `last_report` |
-/// | `reloads`, `runner_grace_until` | `reload`; `detach` clears `runner_grace_until` |
+/// | `reloads` | `reload` |
+/// | `runner_grace_until` | set by `reload` and `attach`, cleared by `detach` |
 /// | `missing`, `outdated` | each round of the thread in `comparison` |
 /// | `ping_number`, `ping_deadline` | `ping` in `findings` |
 /// | `does_runner_hang` | set by `ping`, cleared by `apply_report` and `detach` |
@@ -165,6 +166,14 @@ struct State {
 }
 
 impl State {
+    /// Begins the runner's grace period if the first service may be about to be added. Either the
+    /// reload or the runner that the init system starts for that service can arrive first.
+    fn allow_first_runner_to_start(&mut self) {
+        if self.files.is_empty() && !self.is_attached && self.abandoned_steps.is_none() {
+            self.runner_grace_until = Some(Deadline::after(RUNNER_WITHIN));
+        }
+    }
+
     /// Returns the runner's report about the service `name`. Fails unless the runner has loaded the
     /// same version of the service file that `quorate service test` has tested, which `digest`
     /// identifies.
@@ -278,10 +287,7 @@ impl Services {
     /// request.
     pub(crate) fn reload(&self) -> u64 {
         let mut state = self.lock();
-        // This reload may add the first service, so give the runner time to start.
-        if state.files.is_empty() && !state.is_attached {
-            state.runner_grace_until = Some(Deadline::after(RUNNER_WITHIN));
-        }
+        state.allow_first_runner_to_start();
         state.reloads += 1;
         let number = state.reloads;
         drop(state);

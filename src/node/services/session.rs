@@ -79,7 +79,10 @@ impl Services {
             return Err("only root and the daemon's user may run services".into());
         }
 
-        let was_attached = std::mem::replace(&mut self.lock().is_attached, true);
+        let mut state = self.lock();
+        state.allow_first_runner_to_start();
+        let was_attached = std::mem::replace(&mut state.is_attached, true);
+        drop(state);
         if was_attached {
             return Err("another service runner is connected to this daemon".into());
         }

@@ -89,6 +89,30 @@ fn a_terminated_runner_ends_mastership_and_gets_the_full_time_for_its_stop() {
     assert!(scene.has_event(old, "ended-runner-leaving"));
 }
 
+#[test]
+fn a_runner_that_starts_before_the_reload_of_the_first_service_moves_nothing() {
+    let mut scene = ServiceCluster::new();
+    scene.cluster.start();
+    scene.cluster.await_settled();
+    let master = scene.node(0).ask(&["master"]).stdout;
+    let master = (0..3).find(|index| scene.name(*index) == master.trim()).unwrap();
+    let began = scene.status(master).unwrap().uptime_ms;
+
+    // The runner is starting until its slow probe has a result.
+    let text = format!("{WEB}health: {{command: [/bin/sleep, \"3\"]}}\n");
+    for index in (0..3).filter(|index| *index != master) {
+        scene.define(index, "web", &text);
+        kill_process(scene.node(index).pid(), Signal::HUP).unwrap();
+    }
+    eventually("the term is old enough for a handover", || {
+        scene.status(master).filter(|status| status.uptime_ms > began + 2 * DEAD_AFTER_MS)
+    });
+
+    scene.define(master, "web", &text);
+    let _runner = scene.start_runner(master);
+    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
+}
+
 /// R139
 #[test]
 fn a_new_runner_does_not_cancel_the_handover_of_a_runner_that_has_cleaned_up() {
