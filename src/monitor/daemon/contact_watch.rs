@@ -63,6 +63,8 @@ struct ProbeFailures {
 
 #[derive(Debug)]
 struct FailedTest {
+    /// The revision of cluster.yaml at the test, which `watch_contacts` may not have seen yet.
+    revision: u64,
     time: WallTime,
     reason: String,
 }
@@ -78,7 +80,7 @@ impl Monitor {
         let mut evidence = lock(&self.contact_evidence);
         if evidence.revision != committed.document.revision {
             evidence.revision = committed.document.revision;
-            evidence.failed_tests.clear();
+            evidence.failed_tests.retain(|_, test| test.revision >= committed.document.revision);
             // cluster.yaml has changed. If the contacts were unreachable, the edit may have fixed
             // that, so test the connection again at once. Otherwise clear the deadline, and the
             // code below schedules the next test after `FIRST_AFTER`.
@@ -154,11 +156,13 @@ impl Monitor {
     /// failed but this message was delivered, the connection test is repeated at once.
     pub(super) fn note_test(&self, contact: &Name, failure: Option<&str>) {
         let now = self.now().wall;
+        let revision = self.committed().document.revision;
         let mut evidence = lock(&self.contact_evidence);
         if let Some(why) = failure {
-            evidence
-                .failed_tests
-                .insert(contact.clone(), FailedTest { time: now, reason: why.to_owned() });
+            evidence.failed_tests.insert(
+                contact.clone(),
+                FailedTest { revision, time: now, reason: why.to_owned() },
+            );
         } else {
             evidence.failed_tests.remove(contact);
             if evidence.unreachable.is_some() && evidence.next_probe.is_some() {
@@ -190,7 +194,7 @@ impl Monitor {
         // to the contact.
         let is_current = |(name, test): &(&Name, &FailedTest)| {
             let state = committed.record.contacts.iter().find(|it| it.name == **name);
-            evidence.revision == committed.document.revision
+            test.revision == committed.document.revision
                 && state.and_then(|it| it.delivered.last()).is_none_or(|last| *last < test.time)
         };
         let failed = evidence.failed_tests.iter().filter(is_current).map(|(name, test)| {
