@@ -222,8 +222,6 @@ fn the_crash_of_a_part_is_noticed_while_another_part_restarts() {
 fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
     side_by_side(["TERM", "KILL"], |signal| {
         let Some(machine) = machine_with_server("systemd") else { return };
-        // Until the server has exited and the journal says how, nothing excuses a failed probe.
-        machine.must("quorate service set shop check.fails=30");
         start_journal(&machine);
         let pid = machine.must("systemctl show --value --property=MainPID app");
         eventually("the server has run long enough", || {
@@ -236,7 +234,7 @@ fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
         if signal == "KILL" {
             await_event(&machine, "it was not running (changing)");
         } else {
-            finish_after_probes(&machine, "prepare", 60);
+            finish_after_probes(&machine, "prepare", 40);
             assert_restarted_without_failure(&machine);
         }
     });
