@@ -21,6 +21,12 @@ const APP: &str = "pass() { while [ -e /run/slow-$1 ]; do sleep 0.1; done; echo 
 const PREPARE: &str = "#!/bin/sh\nwhile [ -e /run/slow-prepare ]; do sleep 0.1; done\n";
 /// The check of the server. It appends a byte to /run/refused for each failure.
 const PROBE: &str = "#!/bin/sh\n[ -e /run/up ] || ! echo >>/run/refused\n";
+/// Shows the entries as journald stores them when it receives the report of an exit before systemd
+/// has recorded the time of that exit.
+const QUICK_JOURNAL: &str = r#"#!/bin/sh
+exited=$(systemctl show --value --property=ActiveExitTimestampMonotonic app)
+/bin/journalctl "$@" | sed "/^__MONOTONIC_TIMESTAMP=/s/=.*/=$((exited - 30))/"
+"#;
 
 fn machine_with_server(init: &'static str) -> Option<Machine> {
     let machine = machine_with_unit(init, |machine| {
@@ -220,22 +226,28 @@ fn the_crash_of_a_part_is_noticed_while_another_part_restarts() {
 /// R295
 #[test]
 fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
-    side_by_side(["TERM", "KILL"], |signal| {
-        let Some(machine) = machine_with_server("systemd") else { return };
-        start_journal(&machine);
-        let pid = machine.must("systemctl show --value --property=MainPID app");
-        eventually("the server has run long enough", || {
-            let age = machine.must(&format!("ps -o etimes= -p {}", pid.trim()));
-            age.trim().parse::<u64>().unwrap() > PLANNED_EXIT_AFTER.as_secs()
-        });
+    side_by_side(
+        [("TERM", false), ("TERM", true), ("KILL", false)],
+        |(signal, is_journal_quick)| {
+            let Some(machine) = machine_with_server("systemd") else { return };
+            start_journal(&machine);
+            if is_journal_quick {
+                machine.write("usr/local/bin/journalctl", QUICK_JOURNAL);
+            }
+            let pid = machine.must("systemctl show --value --property=MainPID app");
+            eventually("the server has run long enough", || {
+                let age = machine.must(&format!("ps -o etimes= -p {}", pid.trim()));
+                age.trim().parse::<u64>().unwrap() > PLANNED_EXIT_AFTER.as_secs()
+            });
 
-        machine.write("run/slow-prepare", "");
-        machine.must(&format!("kill -{signal} {}", pid.trim()));
-        if signal == "KILL" {
-            await_event(&machine, "it was not running (changing)");
-        } else {
-            finish_after_probes(&machine, "prepare", 40);
-            assert_restarted_without_failure(&machine);
-        }
-    });
+            machine.write("run/slow-prepare", "");
+            machine.must(&format!("kill -{signal} {}", pid.trim()));
+            if signal == "KILL" {
+                await_event(&machine, "it was not running (changing)");
+            } else {
+                finish_after_probes(&machine, "prepare", 40);
+                assert_restarted_without_failure(&machine);
+            }
+        },
+    );
 }

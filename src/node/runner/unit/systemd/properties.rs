@@ -177,8 +177,10 @@ impl Member {
         let entry = stdout(&output);
         let logged_at =
             entry.lines().find_map(|it| it.strip_prefix("__MONOTONIC_TIMESTAMP=")?.parse().ok());
+        // The entry must be newer than the start of the run. It can be older than the end, because
+        // `service_enter_dead` logs before it changes the state.
         entry.lines().any(|line| line == UNIT_SUCCESS)
-            && logged_at >= self.number("ActiveExitTimestampMonotonic")
+            && logged_at > self.number("ActiveEnterTimestampMonotonic")
     }
 
     fn number(&self, key: &str) -> Option<u64> {
