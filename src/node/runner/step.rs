@@ -227,6 +227,8 @@ pub(super) struct StepRun {
     /// Decides whether the check of a unit can be skipped. Set only for a unit step, once it has
     /// started.
     unit_check: Option<UnitCheck>,
+    /// The service's present `stop` time, which may have changed since the step was started.
+    stop_time: Duration,
     /// The thread that asks a resident `check`. It exists only in the stage `Started`.
     resident_check: Option<ProbeThread<Option<CheckResult>>>,
     requested_check: Option<RequestedCheck>,
@@ -274,6 +276,7 @@ impl StepRun {
 
     fn new(applied: AppliedStep, limits: Option<Limits>, launch: Launch, now: Moment) -> Self {
         Self {
+            stop_time: applied.context.stop_time(),
             applied,
             supervisor: Supervisor::Launching(launch, now.after(START_TIMEOUT)),
             notice: None,

@@ -22,8 +22,6 @@ pub(super) struct UnitCheck {
     /// state.
     traces: ProbeThread<Option<UnitTraces>>,
     is_systemd: bool,
-    /// How long the unit may take to stop. A stop must be noticed before that time is over.
-    pub(super) stop_time: Duration,
     /// When the last check began.
     began: Option<Moment>,
     /// Whether the most recent check that was due has been skipped.
@@ -31,11 +29,10 @@ pub(super) struct UnitCheck {
 }
 
 impl UnitCheck {
-    pub(super) fn start(name: &str, stop_time: Duration, launcher: &Launcher) -> Self {
+    pub(super) fn start(name: &str, launcher: &Launcher) -> Self {
         Self {
             traces: ProbeThread::unit_traces(name, launcher),
             is_systemd: Init::running() == Some(Init::Systemd),
-            stop_time,
             began: None,
             has_skipped: false,
         }
@@ -44,8 +41,13 @@ impl UnitCheck {
     /// Returns whether a check that is due can be skipped. It can if the last check has passed
     /// (`has_passed`), and the unit has not changed since that check began. If this returns false,
     /// the caller must run the check, which is recorded as beginning at `now`.
-    pub(super) fn skip_due_check(&mut self, has_passed: bool, now: Moment) -> bool {
-        self.has_skipped = has_passed && self.is_unchanged(now);
+    pub(super) fn skip_due_check(
+        &mut self,
+        has_passed: bool,
+        stop_time: Duration,
+        now: Moment,
+    ) -> bool {
+        self.has_skipped = has_passed && self.is_unchanged(stop_time, now);
         if !self.has_skipped {
             self.began = Some(now);
         }
@@ -54,20 +56,20 @@ impl UnitCheck {
 
     /// Returns whether the next check must run at once. That is the case if the last check was
     /// skipped because the unit looked unchanged, and the unit has changed since.
-    pub(super) fn is_check_urgent(&self, now: Moment) -> bool {
-        self.has_skipped && !self.is_unchanged(now)
+    pub(super) fn is_check_urgent(&self, stop_time: Duration, now: Moment) -> bool {
+        self.has_skipped && !self.is_unchanged(stop_time, now)
     }
 
     /// Returns whether the unit has stayed unchanged since the last check began, judging by its
     /// state files and processes. Returns false if those have not been read recently, or if that
-    /// check is too old.
-    fn is_unchanged(&self, now: Moment) -> bool {
+    /// check is too old: a stop must be noticed before the unit's `stop_time` is over.
+    fn is_unchanged(&self, stop_time: Duration, now: Moment) -> bool {
         let Some(traces) = self.traces.latest() else { return false };
         let Some(began) = self.began else { return false };
 
         let was_checked_after_last_change = began.may_have_reached(traces.unchanged_since);
         let are_traces_stale = now.may_have_reached(traces.read.after(TRACES_VALID_FOR));
-        let skip_max = SYSTEMD_SKIP_MAX.min(self.stop_time / 2);
+        let skip_max = SYSTEMD_SKIP_MAX.min(stop_time / 2);
         let is_check_stale = self.is_systemd && now.may_have_reached(began.after(skip_max));
         was_checked_after_last_change && !are_traces_stale && !is_check_stale
     }

@@ -125,23 +125,20 @@ impl StepRun {
 
     /// Applies the `stop` time of a changed `service` to the checks of a unit that belongs to it.
     pub(in crate::runner) fn adopt_stop_time(&mut self, service: &Service) {
-        if let Some(check) = &mut self.unit_check
-            && service.name == self.applied.context.service
-        {
-            check.stop_time = service.stop;
+        if service.name == self.applied.context.service {
+            self.stop_time = service.stop;
         }
     }
 
     fn check_if_due(&mut self, now: Moment, host: &StepHost) {
         if let Step::Unit { name, .. } = &self.applied.step {
-            let stop_time = self.applied.context.stop_time();
-            self.unit_check
-                .get_or_insert_with(|| UnitCheck::start(name, stop_time, &host.launcher));
+            self.unit_check.get_or_insert_with(|| UnitCheck::start(name, &host.launcher));
         }
 
         // Periodic checks of a unit are skipped while its state files and processes look unchanged.
         // If they have changed since a skipped check, check at once.
-        let is_urgent = self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(now));
+        let is_urgent =
+            self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(self.stop_time, now));
         let Some(due_at) = self.next_check else { return };
         let is_requested = self.requested_check.is_some();
         if !is_urgent && !is_requested && !now.may_have_reached(due_at) {
@@ -154,8 +151,10 @@ impl StepRun {
 
         // Skip the check if the unit passed its previous check and has not changed since.
         let has_passed = self.is_verified && !is_requested;
-        let can_skip =
-            self.unit_check.as_mut().is_some_and(|unit| unit.skip_due_check(has_passed, now));
+        let can_skip = self
+            .unit_check
+            .as_mut()
+            .is_some_and(|unit| unit.skip_due_check(has_passed, self.stop_time, now));
         if can_skip {
             self.next_check = Some(now.after(CHECK_EVERY));
         } else {
