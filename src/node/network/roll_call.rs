@@ -1,5 +1,5 @@
 //! Both sides of a roll call, whose messages [`quorate_config::wire::roll_call`] defines.
-//! [`crate::setup::gathering`] decides what follows from the answers.
+//! The module `setup::gathering` decides what follows from the answers.
 
 use std::net::TcpStream;
 use std::sync::Arc;

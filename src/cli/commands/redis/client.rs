@@ -127,7 +127,7 @@ impl<'a> RedisClient<'a> {
             return Ok(socket);
         }
 
-        match exchange(&socket, &[b"AUTH", self.password], deadline) {
+        match exchange(&socket, &[b"AUTH".as_slice(), self.password], deadline) {
             // AUTH also fails if the server needs no password (`authCommand` in acl.c). If the
             // password is wrong, the next command fails with NOAUTH.
             Ok(_) | Err(RedisError::Refused(_)) => Ok(socket),
