@@ -6,7 +6,7 @@
 //! the node's application data is. A *failback* is an automatic handover to a preferred node that
 //! has returned.
 //!
-//! Promises and leases do not depend on the outlook. Earlier releases of quorate ignore it.
+//! Promises and leases do not depend on the outlook.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
