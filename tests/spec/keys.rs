@@ -303,26 +303,63 @@ fn page() -> String {
         prose(VALUES)
     );
 
+    // Several files use the same mappings, such as `expect`. Each section appears only once.
+    let mut sections = Vec::new();
     for file @ File { name, about, example, .. } in files() {
         page += &format!("\n## {name}\n\n{}\n\n```yaml\n{example}```\n", prose(about));
-        for mapping @ Mapping { place, about, .. } in file.mappings() {
-            if !place.is_empty() {
-                page += &format!("\n### `{}`\n", place.replace(" and ", "` and `"));
-            }
-            if !about.is_empty() {
-                page += &format!("\n{}\n", prose(about));
-            }
-
-            page += "\n| key | value | default | meaning |\n|---|---|---|---|\n";
-            for key @ Key { name, means, .. } in mapping.keys() {
-                let takes = key.takes();
-                let without = key.without().unwrap_or("**required**".into());
-                page += &format!("| `{name}` | {takes} | {without} | {means} |\n");
+        for mapping in file.mappings() {
+            let section = mapping_section(mapping);
+            if !sections.contains(&section) {
+                page += &section;
+                sections.push(section);
             }
         }
     }
 
     page
+}
+
+/// Renders the heading, the description and the keys of `mapping`.
+fn mapping_section(mapping: &Mapping) -> String {
+    let mut text = String::new();
+    if !mapping.place.is_empty() {
+        text += &format!("\n### `{}`\n", mapping.place.replace(" and ", "` and `"));
+    }
+    if !mapping.about.is_empty() {
+        text += &format!("\n{}\n", prose(mapping.about));
+    }
+
+    // The probes of a service share most keys with the checks of cluster.yaml. Those keys are only
+    // named, below the table.
+    let mut shared_names = Vec::new();
+    text += "\n| key | value | default | meaning |\n|---|---|---|---|\n";
+    for key in mapping.keys() {
+        if mapping.place == "health and check" && is_same_in_checks(key) {
+            shared_names.push(format!("`{}`", key.name));
+        } else {
+            text += &key_row(key);
+        }
+    }
+
+    if !shared_names.is_empty() {
+        let names = shared_names.join(", ");
+        let sentence = format!("These keys are the same as in `checks` of cluster.yaml: {names}.");
+        text += &format!("\n{}\n", prose(&sentence));
+    }
+
+    text
+}
+
+/// Returns whether the checks of cluster.yaml have a key with the same table row as `key`.
+fn is_same_in_checks(key: &Key) -> bool {
+    let checks = files()[CLUSTER_YAML].top.get("checks").unwrap().mapping.unwrap();
+    checks.get(key.name).is_some_and(|other| key_row(other) == key_row(key))
+}
+
+/// Renders `key` as a row of a Markdown table.
+fn key_row(key: &Key) -> String {
+    let without = key.without().unwrap_or("**required**".into());
+    format!("| `{}` | {} | {without} | {} |\n", key.name, key.takes(), key.means)
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! To update the file, run `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
 
-use quorate_cli::command::{CommandSpec, Flag, GLOBAL_FLAGS, SHARED_EXITS};
+use quorate_cli::command::{CommandSpec, DRY_RUN, Flag, GLOBAL_FLAGS, JSON, SHARED_EXITS, WAIT};
 use quorate_cli::help::GROUP_TITLES;
 use quorate_cli::terminal::width::wrapped;
 use quorate_cli::{alias, commands};
@@ -24,6 +24,14 @@ only if it has a special meaning there. \
 `quorate run` exits with its program's own code, or with 128 and the number of the signal that \
 ended it.";
 
+/// The flags that many commands have. The page explains them once.
+const SHARED_FLAGS: &[Flag] = &[DRY_RUN, WAIT, JSON];
+
+/// The paragraph above the table of `SHARED_FLAGS`.
+const ABOUT_SHARED_FLAGS: &str = "\
+A command has these flags if its usage lists them. Its own table explains one of them only if the \
+flag has another meaning or default there.";
+
 /// Wraps `text` to the line width of the Markdown page.
 fn prose(text: &str) -> String {
     wrapped(text, 116).join("\n")
@@ -35,15 +43,20 @@ fn cell(text: &str) -> String {
 }
 
 /// Renders `flags` as a Markdown table.
-fn flag_table(flags: &[Flag]) -> String {
+fn flag_table<'a>(flags: impl IntoIterator<Item = &'a Flag>) -> String {
     let row = |flag: &Flag| {
         let short = flag.short.map_or_else(String::new, |short| format!("`-{short}`, "));
         let value = flag.value.map_or_else(String::new, |value| format!(" {value}"));
         format!("| {short}`--{}{}` | {} |\n", flag.long, cell(&value), cell(flag.about))
     };
 
-    let rows: String = flags.iter().map(row).collect();
+    let rows: String = flags.into_iter().map(row).collect();
     format!("\n| flag | effect |\n|---|---|\n{rows}")
+}
+
+/// Returns whether `flag` has the name and the description of one of `SHARED_FLAGS`.
+fn is_shared(flag: &Flag) -> bool {
+    SHARED_FLAGS.iter().any(|shared| shared.long == flag.long && shared.about == flag.about)
 }
 
 /// Renders the Markdown section of one command: summary, examples, usage, description, flags and
@@ -66,8 +79,9 @@ fn command_section(command: &CommandSpec) -> String {
         text += &format!("\n{lines}\n");
     }
 
-    if !command.flags.is_empty() {
-        text += &flag_table(command.flags);
+    let own_flags: Vec<&Flag> = command.flags.iter().filter(|flag| !is_shared(flag)).collect();
+    if !own_flags.is_empty() {
+        text += &flag_table(own_flags);
     }
 
     if !command.exits.is_empty() {
@@ -116,6 +130,8 @@ fn page() -> String {
     page += &format!("\n{}\n", prose(RUN_EXITS));
 
     page += &format!("\n## Flags of every command\n{}", flag_table(GLOBAL_FLAGS));
+    page += &format!("\n## Flags of many commands\n\n{}\n", prose(ABOUT_SHARED_FLAGS));
+    page += &flag_table(SHARED_FLAGS);
     page += &format!("\n## Other names\n\n{}\n\n| name | meaning |\n|---|---|\n", alias::RULES);
     page.extend(alias::described().iter().map(|(name, means)| format!("| `{name}` | {means} |\n")));
 
