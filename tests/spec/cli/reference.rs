@@ -62,10 +62,9 @@ fn is_shared(flag: &Flag) -> bool {
 /// Renders the Markdown section of one command: summary, examples, usage, description, flags and
 /// exit codes.
 fn command_section(command: &CommandSpec) -> String {
-    // Remove the label, and the indentation that aligns further usage lines with the first.
-    let usage = command.usage().replace("Usage: ", "").replace("\n       ", "\n");
+    let usage = command.usage();
     let mut text = format!(
-        "\n### `{}`\n\n{}\n\n```text\n{}\n```\n\nUsage:\n\n```text\n{usage}\n```\n",
+        "\n### `{}`\n\n{}\n\n```text\n{}\n\n{usage}\n```\n",
         command.name,
         prose(&sentence(command.summary)),
         command.examples
