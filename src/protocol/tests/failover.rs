@@ -349,7 +349,7 @@ fn trade_off(timing: Timing) -> TradeOff {
     TradeOff { failover: failovers[50], ended, interrupted }
 }
 
-/// Shows why new clusters use the timing preset `default` (timing.md, "Why the default is 4 s").
+/// Shows why new clusters use the timing preset `default` (design.md, "Why the default is 4 s").
 #[test]
 fn timings_that_fail_over_within_three_seconds_lose_the_address_in_a_two_second_stall() {
     // The closure takes `heartbeat`, `dead_after` and `stop` in milliseconds. The clock drift bound
