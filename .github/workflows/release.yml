@@ -104,4 +104,4 @@ jobs:
           sha256sum --check SHA256SUMS
           mapfile -t files < <(cut --characters 67- SHA256SUMS)
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "quorate ${GITHUB_REF_NAME#v}" \
-            --notes "CHANGELOG.md lists the highlights and the required steps." SHA256SUMS "${files[@]}"
+            --notes "CHANGELOG.md lists the required steps and the changes." SHA256SUMS "${files[@]}"
