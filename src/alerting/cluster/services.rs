@@ -131,7 +131,9 @@ impl TrackedService {
         match (&self.sample.condition, &next.condition) {
             // A service that has failed is stopped before it moves to another node. It still counts
             // as down during that stop.
-            (Down(_), Draining | Stopping) => true,
+            (Down(_), Stopping) => true,
+            // A runner that exits may stop a sound service just before the handover begins (R298).
+            (Down(_), Draining) => self.sample.cause != OutageCause::Other,
             (Down(_), Down(_)) => match next.cause {
                 OutageCause::NoMaster => true,
                 // After a service has failed, the master stops it and steps down. Samples taken

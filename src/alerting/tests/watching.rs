@@ -197,6 +197,23 @@ fn a_stop_within_its_time_is_not_reported_and_one_that_overruns_is_reported_once
     }
 }
 
+/// R298
+#[test]
+fn a_service_that_stops_just_before_a_slow_handover_is_reported_only_after_a_fault() {
+    for (cause, expected) in [
+        (OutageCause::Other, &[][..]),
+        (OutageCause::Failure { master: node_name(1) }, &["service web down"]),
+        (OutageCause::MissingFile, &["service web down"]),
+    ] {
+        let mut world = settled(config(3, 0));
+        let condition = ServiceCondition::Down("it runs nowhere".into());
+        observe_service(&mut world, &ServiceSample { name: "web".into(), condition, cause });
+
+        observe_web(&mut world, &ServiceCondition::Draining);
+        assert_eq!(world.notices_during(60), expected);
+    }
+}
+
 /// M25
 #[test]
 fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
