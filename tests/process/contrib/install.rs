@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::support::command::{QUORATE, run};
 use crate::support::installing::{Image, write_program};
@@ -67,18 +67,36 @@ fn completions_and_man_pages_match_the_output_of_the_installed_program() {
     }
 }
 
-#[test]
-fn installed_pages_have_working_links_and_no_test_markup() {
-    let image = Image::new();
-    // Run the installer from the repository, so that it installs the whole manual. The test release
-    // in `image` contains only one page.
+/// Runs the installer of the repository, because the test release in `image` contains only one page.
+/// Returns the directory of the installed documents.
+fn install_all_documents(image: &Image) -> PathBuf {
     let installer = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/install");
     let root = image.file("root");
     let program = image.file("release/quorate");
     let line = format!("{installer} --destdir {root} --init none --binary {program}");
     run(&[], line.split_whitespace()).printed();
+    Path::new(&root).join("usr/local/share/doc/quorate")
+}
 
-    let place = Path::new(&root).join("usr/local/share/doc/quorate");
+#[test]
+fn the_licences_and_the_notices_of_libraries_are_installed() {
+    let image = Image::new();
+    let place = install_all_documents(&image);
+
+    for (installed, source) in [
+        ("copyright", "LICENSE-MIT"),
+        ("copyright", "LICENSE-APACHE"),
+        ("THIRD-PARTY-NOTICES", "contrib/packages/THIRD-PARTY-NOTICES"),
+    ] {
+        let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(source)).unwrap();
+        assert!(fs::read_to_string(place.join(installed)).unwrap().contains(&text), "{source}");
+    }
+}
+
+#[test]
+fn installed_pages_have_working_links_and_no_test_markup() {
+    let image = Image::new();
+    let place = install_all_documents(&image);
     let mut links = 0;
     for entry in fs::read_dir(&place).unwrap().flatten() {
         let path = entry.path();
