@@ -43,6 +43,8 @@ pub struct RunSpec {
     /// earlier.
     pub grace: Option<Duration>,
     pub stop_request: StopRequest,
+    /// The shortest run after which an exit with 0 is planned, so that helpers get time to follow.
+    pub planned_exit_after: Duration,
     /// The process group that CMD joins in order to stay in the foreground of a terminal.
     pub group: Option<i32>,
     /// Whether CMD requires a control group of its own. If so, CMD is not started when none can be
@@ -138,6 +140,7 @@ impl ReadySupervisor {
             kill: span.kill,
             grace_ms: spec.grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)),
             stop_request: spec.stop_request,
+            planned_exit_after: spec.planned_exit_after,
             group: spec.group,
             needs_cgroup: spec.needs_cgroup,
         };

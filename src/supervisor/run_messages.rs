@@ -1,5 +1,7 @@
 //! The messages between `quorate run` and the supervisor of its program, which is called CMD.
 
+use std::time::Duration;
+
 use quorate_config::wire::run_session::MomentReport;
 use quorate_protocol::runner::program::StopRequest;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,8 @@ pub(crate) enum RunCommand {
         grace_ms: Option<u64>,
         /// The signal that CMD gets in place of `SIGTERM`, and the processes that get it.
         stop_request: StopRequest,
+        /// The shortest run after which an exit with 0 is planned.
+        planned_exit_after: Duration,
         /// The process group that CMD joins. With `None`, CMD gets a new group.
         group: Option<i32>,
         /// Whether CMD requires a control group of its own. If so, CMD is not started when none can

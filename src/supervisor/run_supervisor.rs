@@ -9,7 +9,6 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
@@ -60,7 +59,8 @@ struct RunSupervisor<'a> {
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
     main_has_ended: bool,
-    started: Moment,
+    /// The time from which an exit with 0 is planned (R295).
+    planned_exit_from: Moment,
     /// The exit code of the main process until it is reported, and the latest time for that report.
     unreported_exit: Option<(u8, Moment)>,
     /// Whether `RunReport::Ending` has been sent.
@@ -88,6 +88,7 @@ impl<'a> RunSupervisor<'a> {
             kill,
             grace_ms,
             stop_request,
+            planned_exit_after,
             group,
             needs_cgroup,
         } = command
@@ -126,7 +127,7 @@ impl<'a> RunSupervisor<'a> {
 
         let exec_environment =
             ExecEnvironment { environment: &environment, score: base.score.as_deref() };
-        let started = crate::now();
+        let planned_exit_from = crate::now().after(planned_exit_after);
         let (main, start) = exec::start(cmd, until, group, stdin, &exec_environment)?;
 
         // Move the supervisor out of the control group, so that it can kill the group without
@@ -148,7 +149,7 @@ impl<'a> RunSupervisor<'a> {
             start,
             client_is_gone: false,
             main_has_ended: false,
-            started,
+            planned_exit_from,
             unreported_exit: None,
             has_reported_ending: false,
         }))
@@ -235,8 +236,7 @@ impl<'a> RunSupervisor<'a> {
         let now = crate::now();
         if let Some(code) = main_exit_code {
             self.main_has_ended = true;
-            let is_planned =
-                code == 0 && now.may_have_reached(self.started.after(PLANNED_EXIT_AFTER));
+            let is_planned = code == 0 && now.may_have_reached(self.planned_exit_from);
             let report_by = if is_planned { now.after(HELPERS_EXIT_WITHIN) } else { now };
             self.unreported_exit = Some((code, report_by));
         }

@@ -150,6 +150,9 @@ keys! {
         check: Option<Vec<String>> = COMMAND,
         /// Whether `check` is started once, and then answers each test with a line.
         resident: bool = SWITCH.or("false"),
+        /// Whether the program of `command` or `unit` exits with 0 on purpose, as after a number of
+        /// tasks. Such an exit is then never a failure or a warning.
+        recycles: bool = SWITCH.or("false"),
         /// The user of the programs.
         user: Option<String> = USER,
         /// How long `start`, or the start of the unit, may take.
@@ -558,7 +561,7 @@ fn user(field: &Field<'_>) -> Result<String, ConfigError> {
 /// Reads one step of `run` or `backup`.
 fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
     let table = field.table(&STEP)?;
-    let StepKeys { unit, command, start, stop, check, resident, user, timeout } =
+    let StepKeys { unit, command, start, stop, check, resident, recycles, user, timeout } =
         StepKeys::read(&table)?;
     let timeout = timeout.unwrap_or(START_TIMEOUT);
     if resident && check.is_none() {
@@ -568,16 +571,28 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
 
     // Determine the kind of step. `kind` is the key that selects it, and `allowed` lists the other
     // keys that this kind accepts, for the check further down. A script step (`start` or `stop`)
-    // accepts all of `StepKeys`, so it is returned at once.
+    // has checks of its own, and is returned at once.
     let (step, kind, allowed) = match (unit, command) {
-        (Some(name), _) => (Step::Unit { name, timeout }, "unit", vec!["timeout"]),
+        (Some(name), _) => {
+            (Step::Unit { name, timeout, recycles }, "unit", vec!["timeout", "recycles"])
+        }
         (None, Some(command)) => {
             let (setup, stop_request) = service_program::read(&table)?;
-            let allowed = ["user"].into_iter().chain(ProgramKeys::KEYS.iter().map(|key| key.name));
-            (Step::Command { command, user, setup, stop_request }, "command", allowed.collect())
+            let allowed = ["user", "recycles"]
+                .into_iter()
+                .chain(ProgramKeys::KEYS.iter().map(|key| key.name));
+            (
+                Step::Command { command, user, setup, stop_request, recycles },
+                "command",
+                allowed.collect(),
+            )
         }
         (None, None) if start.is_some() || stop.is_some() => {
             service_program::refuse_keys(&table)?;
+            if recycles {
+                let message = "only a step with `command` or `unit` can have `recycles`";
+                return Err(table.problem_with("recycles", message).hint("remove it"));
+            }
             return Ok(Step::Script(ScriptStep {
                 start,
                 stop,

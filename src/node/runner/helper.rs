@@ -22,6 +22,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use quorate_config::wire::environment;
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_supervisor::{child_limits, exec};
 use quorate_system::init::Init;
 
@@ -39,6 +40,8 @@ pub(super) const UNSPARED: [&str; 3] = [PROGRAM, NAME, "unspared"];
 /// How long the `service` hook waits by default for a unit to stop, before it kills the unit.
 const WITHIN_DEFAULT: Duration = Duration::from_millis(300);
 
+/// The event of [`for_unit`] that replaces `check` in a step with `recycles: true`.
+pub(super) const CHECK_RECYCLING: &str = "check-recycling";
 /// The exit code with which a [`for_unit`] command reports a fault of the unit. The last line of
 /// its output is then the complete error message.
 pub(super) const UNIT_FAULT: u8 = 3;
@@ -115,9 +118,11 @@ pub fn run(argv: &[OsString]) -> u8 {
 /// Starts the unit `name` if `event` is `start`, and otherwise checks it and prints its
 /// `UnitActivity`. Returns the exit code.
 fn unit_step(name: &str, event: &str) -> u8 {
+    let planned_exit_after =
+        if event == CHECK_RECYCLING { Duration::ZERO } else { PLANNED_EXIT_AFTER };
     let outcome = match Init::running() {
         Some(init) if event == "start" => Unit { init, name }.start(),
-        Some(init) => Unit { init, name }.activity().and_then(|activity| {
+        Some(init) => Unit { init, name }.activity(planned_exit_after).and_then(|activity| {
             writeln!(io::stderr(), "{}", activity.line()).map_err(|error| error.to_string().into())
         }),
         None => Err(UnitFault::Unknown(NO_INIT.to_owned())),

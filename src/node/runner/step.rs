@@ -481,10 +481,12 @@ impl StepRun {
             SupervisorEvent::Ended { code: 0, leaves: true } => {
                 self.fail("it went into the background: make it stay in the foreground");
             }
+            SupervisorEvent::Ended { code: 0, .. } => {
+                let why = "it exited with code 0 (if that is intended, set `recycles: true`)";
+                self.fail_by(FailureCause::CleanExit, why);
+            }
             SupervisorEvent::Ended { code, .. } => {
-                let cause =
-                    if code == 0 { FailureCause::CleanExit } else { FailureCause::WentDown };
-                self.fail_by(cause, &format!("it exited with code {code}"));
+                self.fail_by(FailureCause::WentDown, &format!("it exited with code {code}"));
             }
             // The supervisor is stopping its program although the runner has not asked it to. It
             // does that only when the lease has expired, so report that as the failure.

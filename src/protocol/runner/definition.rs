@@ -54,7 +54,12 @@ pub enum Step {
     /// Separate commands that start, stop and check something.
     Script(ScriptStep),
     /// A systemd unit.
-    Unit { name: String, timeout: Duration },
+    Unit {
+        name: String,
+        timeout: Duration,
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        recycles: bool,
+    },
     /// A program that keeps running under a supervisor.
     Command {
         command: Vec<String>,
@@ -63,6 +68,8 @@ pub enum Step {
         setup: ProgramSetup,
         #[serde(default)]
         stop_request: StopRequest,
+        #[serde(default)]
+        recycles: bool,
     },
 }
 
@@ -102,6 +109,19 @@ impl Step {
             Self::Unit { .. } => true,
             Self::Command { .. } => false,
         }
+    }
+
+    /// Whether the service file declares that the program exits with code 0 on purpose (R295).
+    pub fn recycles(&self) -> bool {
+        match self {
+            Self::Unit { recycles, .. } | Self::Command { recycles, .. } => *recycles,
+            Self::Script(_) => false,
+        }
+    }
+
+    /// Returns how long the program must have run for its exit with code 0 to count as planned.
+    pub fn planned_exit_after(&self) -> Duration {
+        if self.recycles() { Duration::ZERO } else { PLANNED_EXIT_AFTER }
     }
 
     /// Returns the unit name of a unit step, without the optional `.service` suffix.

@@ -23,7 +23,7 @@ use core::time::Duration;
 
 use crate::data::types::Moment;
 use crate::runner::cleanup::{Cleanup, Inheritance};
-use crate::runner::definition::{Definition, PLANNED_EXIT_AFTER, Role, Step};
+use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{
     FailureCause, RunId, StepFailure, StepOrder, StepProgress, UnitTransition,
 };
@@ -31,6 +31,9 @@ use crate::runner::lease::Limits;
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, StepContext};
 use crate::runner::round::Round;
+
+/// The shortest time from the start of a program to its next start after a planned exit (R295).
+const RESPAWN_AFTER: Duration = Duration::from_secs(1);
 
 /// The steps of one service for one role and term, from their start until they have stopped.
 #[derive(Debug)]
@@ -97,11 +100,14 @@ impl Run {
         }
         self.progress.clone_from(progress);
 
-        if progress.is_started && self.started.is_none() {
+        // A program can exit before any round has seen it running.
+        let has_exited =
+            progress.failure.as_ref().is_some_and(|it| it.cause == FailureCause::CleanExit);
+        if (progress.is_started || has_exited) && self.started.is_none() {
             self.started = Some(now);
             has_restarted |= core::mem::take(&mut self.is_respawning);
         }
-        if progress.failure.as_ref().is_some_and(|it| it.cause == FailureCause::CleanExit) {
+        if has_exited {
             self.exited.get_or_insert(now);
         }
         has_restarted
@@ -124,10 +130,20 @@ impl Run {
         }
     }
 
-    /// Whether the program has exited with code 0 after a long run (R295).
-    fn has_planned_exit(&self) -> bool {
+    /// Whether the program of `step` has exited with code 0, and not too early (R295).
+    fn has_planned_exit(&self, step: &Step) -> bool {
         let Some((started, exited)) = self.started.zip(self.exited) else { return false };
-        exited.may_have_reached(started.after(PLANNED_EXIT_AFTER)) && keeps(RunnerRule::PlannedExit)
+        exited.may_have_reached(started.after(step.planned_exit_after()))
+            && keeps(RunnerRule::PlannedExit)
+    }
+
+    /// Returns when the program may start again. Returns `None` unless it has had a planned exit,
+    /// and its processes are gone.
+    fn respawn_at(&self) -> Option<Moment> {
+        if !self.is_respawning || !self.is_working() || !self.progress.has_ended {
+            return None;
+        }
+        Some(self.started?.after(RESPAWN_AFTER))
     }
 
     /// Whether the step is up or restarts in place, and has not failed.
@@ -221,13 +237,17 @@ impl Sequence {
         working.filter_map(|run| run.progress.transition).min()
     }
 
-    /// Whether a step is restarting in place, or the init system has yet to say whether one is.
-    pub(super) fn may_be_restarting(&self) -> bool {
-        self.transition().is_some()
-            || self.runs.iter().any(|run| run.is_respawning || run.progress.awaits_unit_check)
+    /// Whether a program has had a planned exit, and is not up again yet.
+    pub(super) fn is_respawning(&self) -> bool {
+        self.runs.iter().any(|run| run.is_respawning)
     }
 
-    /// Asks the init system for the state of each unit. `may_be_restarting` is true until all
+    /// Whether a unit is restarting in place, or the init system has yet to say whether one is.
+    pub(super) fn may_unit_be_restarting(&self) -> bool {
+        self.transition().is_some() || self.runs.iter().any(|run| run.progress.awaits_unit_check)
+    }
+
+    /// Asks the init system for the state of each unit. `may_unit_be_restarting` is true until all
     /// answers have arrived.
     pub(super) fn check_units(&mut self, round: &mut Round<'_>) {
         for (applied, run) in self.steps.iter().zip(&mut self.runs) {
@@ -306,14 +326,19 @@ impl Sequence {
     /// Starts each program again that has had a planned exit, once its processes are gone (R295).
     fn respawn(&mut self, limits: Limits, round: &mut Round<'_>) {
         for (applied, run) in self.steps.iter().zip(&mut self.runs) {
-            if run.has_planned_exit() && run.is_working() && run.progress.has_ended {
+            if !run.respawn_at().is_some_and(|at| round.now.may_have_reached(at)) {
+                continue;
+            }
+
+            // A program that recycles could fill the log with a line every second.
+            if !applied.step.recycles() {
                 let service = &self.context.service;
                 let step = &applied.step;
                 let note =
                     format!("service {service}: {step} exited with code 0; starting it again");
                 round.effects.notes.push(note);
-                *run = Run { is_respawning: true, ..Run::begin(applied, limits, round) };
             }
+            *run = Run { is_respawning: true, ..Run::begin(applied, limits, round) };
         }
     }
 
@@ -335,7 +360,8 @@ impl Sequence {
             run.limit_transition(&applied.step, self.stop_time, round.now);
 
             // During maintenance, an operator may have asked the program to exit (R144).
-            if run.has_planned_exit() && round.situation.maintenance.is_none() {
+            let may_respawn = round.situation.maintenance.is_none() || applied.step.recycles();
+            if run.has_planned_exit(&applied.step) && may_respawn {
                 run.progress.failure = None;
                 run.is_respawning = true;
             }
@@ -377,9 +403,11 @@ impl Sequence {
         }
     }
 
-    /// Returns the time of the forced stop, if that is still in the future.
+    /// Returns the next time at which the sequence has to act without an event.
     pub(super) fn next_wake(&self, now: Moment) -> Option<Moment> {
-        self.limits.map(|it| it.until).filter(|until| !now.may_have_reached(*until))
+        let forced_stop = self.limits.map(|it| it.until);
+        let times = self.runs.iter().filter_map(Run::respawn_at).chain(forced_stop);
+        times.filter(|at| !now.may_have_reached(*at)).reduce(Moment::earliest)
     }
 
     /// Ends the sequence, and passes the steps that still need their `stop` to `cleanup`.

@@ -26,6 +26,7 @@ use quorate_config::wire::environment;
 use quorate_config::wire::run_session::{GrantReport, RunWhile};
 use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::backoff::RESTARTS;
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
 use quorate_supervisor::{exec, resume_timer};
@@ -442,6 +443,7 @@ impl<'a> RunClient<'a> {
             environment: environment.collect(),
             grace: self.grace(),
             stop_request: self.options.stop_request,
+            planned_exit_after: PLANNED_EXIT_AFTER,
             group: self.group,
             needs_cgroup: self.options.containment == Containment::Required,
         }

@@ -34,6 +34,9 @@ impl StepRun {
                 };
                 (helper::as_user(script.user.as_deref(), command.as_ref()?), time)
             }
+            (Step::Unit { name, recycles: true, .. }, Task::Check) => {
+                (helper::for_unit(name, helper::CHECK_RECYCLING), time)
+            }
             (Step::Unit { name, .. }, Task::Start | Task::Check) => {
                 (helper::for_unit(name, task.event()), time)
             }
@@ -79,6 +82,7 @@ impl StepRun {
             environment,
             grace: None,
             stop_request: *stop_request,
+            planned_exit_after: self.applied.step.planned_exit_after(),
             // Start the program in the runner's process group, not in a new one. The program will
             // call `setsid`, which would fail if it were the leader of its own group.
             group: exec::foreground(),

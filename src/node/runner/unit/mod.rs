@@ -26,6 +26,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use quorate_config::wire::environment;
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::runner::effects::UnitTransition;
 use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
@@ -83,12 +84,13 @@ impl Unit<'_> {
 
     /// Checks that the unit and the parts that it starts are running.
     pub(super) fn verify(self) -> Result<(), UnitFault> {
-        self.expect_running(self.states()?)
+        self.expect_running(self.states(PLANNED_EXIT_AFTER)?)
     }
 
     /// Like `verify`, but a unit that the init system is stopping or restarting has no fault.
-    pub(super) fn activity(self) -> Result<UnitActivity, UnitFault> {
-        let states = self.states()?;
+    /// `planned_exit_after` is the shortest run after which its program may exit with 0 (R295).
+    pub(super) fn activity(self, planned_exit_after: Duration) -> Result<UnitActivity, UnitFault> {
+        let states = self.states(planned_exit_after)?;
         if let Some(transition) = states.iter().filter_map(|it| it.transition).min() {
             let elapsed = states.iter().map(|it| it.stopping_for).max().unwrap_or_default();
             // The restart of one part does not excuse the crash of another.
@@ -104,9 +106,9 @@ impl Unit<'_> {
         Ok(UnitActivity::Running { start_time })
     }
 
-    fn states(self) -> Result<Vec<MemberState>, String> {
+    fn states(self, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
         match self.init {
-            Init::Systemd => systemd::states(self.name),
+            Init::Systemd => systemd::states(self.name, planned_exit_after),
             Init::OpenRc => openrc::states(self.name),
             Init::Runit => Ok(vec![runit::state(self.name)?]),
         }

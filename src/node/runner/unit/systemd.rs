@@ -74,14 +74,14 @@ pub(super) fn start(name: &str) -> Result<bool, String> {
 }
 
 /// Returns the states of the unit and of each part that must run together with it.
-pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
+pub(super) fn states(name: &str, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
     let family = Family::of(name)?;
     // Some programs exit with an error when they are stopped. During a stop of the whole unit, that
     // must not cost the slower parts their time.
     let is_unit_stopping = (family.unit().has_job() || family.unit().is_idle())
         && family.members.iter().any(|it| it.is_deactivating() && it.has_job());
     let state_of = |name: &str, member: &Member| {
-        let transition = member.transition();
+        let transition = member.transition(planned_exit_after);
         MemberState {
             name: name.to_owned(),
             state: member.state(),

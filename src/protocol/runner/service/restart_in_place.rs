@@ -43,7 +43,10 @@ impl ServiceRun {
         }
         self.check_history.has_checked_units = has_failed;
 
-        if has_failed && sequence.may_be_restarting() {
+        // A program that recycles may be between two runs nearly all the time. That excuses no
+        // check which has used up its grace period.
+        let is_between_runs = sequence.is_respawning() && self.check_history.has_passed;
+        if has_failed && (is_between_runs || sequence.may_unit_be_restarting()) {
             self.observed.checks = Some(ProbeState::Unknown);
         }
     }

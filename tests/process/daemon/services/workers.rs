@@ -119,6 +119,39 @@ fn planned_exits_do_not_hide_a_check_that_never_passes() {
     scene.until(0, "the check fails", |web| web.reason.iter().any(|why| why.contains("check")));
 }
 
+/// R295
+#[test]
+fn an_early_exit_with_0_is_a_failure_that_names_the_key_which_allows_it() {
+    let scene = with_worker("exit 0", "run: {WORKER}");
+    eventually("the exit is a failure", || events(&scene).contains("recycles: true").then_some(()));
+}
+
+/// R295
+#[test]
+fn a_worker_that_recycles_may_exit_at_once_but_not_go_into_the_background() {
+    let script = "echo; if [ -e detach ]; then sleep 1000 & else sleep 0.05 & fi";
+    let scene = with_worker(script, "run: {WORKER, recycles: true}");
+    output(&scene, 3);
+    assert!(!events(&scene).contains("service-failed"));
+
+    scene.order("detach");
+    eventually("the exit is a failure", || {
+        events(&scene).contains("went into the background").then_some(())
+    });
+}
+
+/// R295
+#[test]
+fn a_worker_that_recycles_fails_if_its_check_does() {
+    let text = "run: {WORKER, recycles: true}\ngrace: 2s\n\
+                check: {command: [/bin/sh, -c, 'test ! -e PLACE/broken'], every: 100ms}";
+    let scene = with_worker("echo", text);
+    output(&scene, 2);
+
+    scene.order("broken");
+    scene.until(0, "the check fails", |web| web.reason.iter().any(|why| why.contains("check")));
+}
+
 /// R298
 #[test]
 fn a_worker_gets_its_signal_alone_and_is_stopping_until_its_child_has_finished() {

@@ -9,7 +9,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::procfs::Snapshot;
 use quorate_system::{cgroup, clock};
@@ -113,9 +112,9 @@ impl Member {
 
     /// Returns the phase of an orderly stop or restart. A request creates a job, whereas a unit
     /// whose process has crashed deactivates without one.
-    pub(super) fn transition(&self) -> Option<UnitTransition> {
+    pub(super) fn transition(&self, planned_exit_after: Duration) -> Option<UnitTransition> {
         if self.get("SubState").starts_with("auto-restart") {
-            return self.has_planned_exit().then_some(UnitTransition::Starting);
+            return self.has_planned_exit(planned_exit_after).then_some(UnitTransition::Starting);
         }
         if !self.has_job() {
             return None;
@@ -126,7 +125,9 @@ impl Member {
             // In a restart of several units, a unit is inactive until it is its turn to start.
             "inactive" => Some(UnitTransition::Starting),
             "activating" if self.is_start_requested() => Some(UnitTransition::Starting),
-            "activating" if self.has_planned_exit() && self.is_success_logged() => {
+            "activating"
+                if self.has_planned_exit(planned_exit_after) && self.is_success_logged() =>
+            {
                 Some(UnitTransition::Starting)
             }
             _ => None,
@@ -157,12 +158,12 @@ impl Member {
         self.number("NRestarts").is_none_or(|count| count == 0)
     }
 
-    /// Returns whether the unit's program has just exited successfully after a long run (R295).
-    fn has_planned_exit(&self) -> bool {
+    /// Returns whether the unit's program has just exited successfully, and not too early (R295).
+    fn has_planned_exit(&self, planned_exit_after: Duration) -> bool {
         let entered = self.number("ActiveEnterTimestampMonotonic").unwrap_or(0);
         let exited = self.number("ActiveExitTimestampMonotonic").unwrap_or(0);
         let ran_for = Duration::from_micros(exited.saturating_sub(entered));
-        self.get("Result") == "success" && ran_for >= PLANNED_EXIT_AFTER
+        self.get("Result") == "success" && ran_for >= planned_exit_after
     }
 
     /// Returns whether the journal shows that the unit's last run has succeeded. No property does once

@@ -146,7 +146,7 @@ impl Plan {
         }
         disk.has_position = self.has_position;
 
-        let unit = Step::Unit { name: "web".into(), timeout: START_TIMEOUT };
+        let unit = Step::Unit { name: "web".into(), timeout: START_TIMEOUT, recycles: false };
         let web = definition(vec![unit, command("worker")]);
 
         let mut services = BTreeMap::new();
@@ -187,5 +187,6 @@ fn command(program: &str) -> Step {
         user: None,
         setup: Default::default(),
         stop_request: Default::default(),
+        recycles: false,
     }
 }

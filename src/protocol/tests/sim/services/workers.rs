@@ -12,6 +12,7 @@ use super::runner::Runner;
 use super::scenario::{set_sick, transfer};
 use super::steps::{QUICK, Resource};
 use super::world::{NODES, World, millis, seconds};
+use crate::runner::definition::{Definition, Step};
 use crate::runner::effects::{FailureCause, Input};
 use crate::runner::messages::{LocalService, ServiceState};
 use crate::runner::mutant::{DISABLED, RunnerRule};
@@ -70,6 +71,34 @@ impl Scene {
             self.host().steps.exit_command(cause);
             self.run_for(every);
         }
+    }
+
+    /// Changes the worker's service file on the first master.
+    fn edit_worker(&mut self, change: impl FnOnce(&mut Definition)) {
+        let host = &mut self.world.hosts[self.first];
+        change(host.runner_files.services.get_mut("web").unwrap());
+        host.runner.as_mut().unwrap().handle(Input::Reload, &self.world.bus);
+        self.run_for(seconds(1));
+    }
+
+    fn with_recycling_worker(seed: u64) -> Self {
+        let mut scene = Self::new(seed, QUICK, QUICK);
+        scene.edit_worker(|web| {
+            for step in &mut web.run {
+                if let Step::Command { recycles, .. } = step {
+                    *recycles = true;
+                }
+            }
+        });
+        scene.run_for(seconds(70));
+        scene.host().steps.resources.starts.clear();
+        scene
+    }
+
+    fn toggle_maintenance(&mut self) {
+        let Host { daemon, daemon_files, .. } = &mut self.world.hosts[self.first];
+        daemon.as_mut().unwrap().toggle_maintenance(daemon_files, &mut self.world.bus);
+        self.run_for(seconds(2));
     }
 
     fn begin(&mut self, end: End) {
@@ -137,21 +166,44 @@ fn a_worker_that_exits_sooner_or_in_another_way_moves_mastership() {
     }
 }
 
+/// R295
+#[test]
+fn a_worker_that_recycles_never_fails_and_is_started_at_most_once_a_second() {
+    for seed in SEEDS {
+        let mut scene = Scene::with_recycling_worker(seed);
+        if seed % 2 == 0 {
+            scene.toggle_maintenance();
+        }
+        for _ in 0..50 {
+            scene.exit_four_times(FailureCause::CleanExit, millis(100));
+            assert_eq!(scene.report("web").failure, None, "seed {seed}");
+        }
+
+        let starts = scene.host().steps.resources.starts.len();
+        assert!((15..=21).contains(&starts), "seed {seed}: {starts} starts in 20 s");
+        assert!(!scene.has_moved(), "seed {seed}");
+    }
+}
+
+/// R295
+#[test]
+fn a_worker_that_recycles_still_fails_in_any_other_way() {
+    for cause in [FailureCause::WentDown, FailureCause::Other] {
+        let mut scene = Scene::with_recycling_worker(1);
+        scene.exit_four_times(cause, seconds(5));
+        assert!(scene.has_moved() && scene.report("web").has_failed_run, "{cause:?}");
+    }
+}
+
 /// R144, R295
 #[test]
 fn a_worker_that_exits_during_maintenance_is_restarted_when_the_maintenance_ends() {
     let mut scene = Scene::new(1, QUICK, QUICK);
-    let toggle_maintenance = |scene: &mut Scene| {
-        let Host { daemon, daemon_files, .. } = &mut scene.world.hosts[scene.first];
-        daemon.as_mut().unwrap().toggle_maintenance(daemon_files, &mut scene.world.bus);
-        scene.run_for(seconds(2));
-    };
-
-    toggle_maintenance(&mut scene);
+    scene.toggle_maintenance();
     scene.exit_four_times(FailureCause::CleanExit, seconds(11));
     assert_eq!(scene.host().steps.resources.starts.len(), 0);
 
-    toggle_maintenance(&mut scene);
+    scene.toggle_maintenance();
     assert_eq!(scene.host().steps.resources.starts.len(), 1);
     assert_eq!(scene.report("web").state, ServiceState::Running);
 }
@@ -238,10 +290,7 @@ fn all_steps_stop_side_by_side_if_the_node_is_unhealthy() {
 #[test]
 fn a_raised_stop_time_applies_to_the_worker_that_is_running() {
     let mut scene = Scene::new(1, STOP_LIMIT * 2, QUICK);
-    let host = &mut scene.world.hosts[scene.first];
-    host.runner_files.services.get_mut("web").unwrap().stop = STOP_LIMIT * 3;
-    host.runner.as_mut().unwrap().handle(Input::Reload, &scene.world.bus);
-    scene.run_for(seconds(1));
+    scene.edit_worker(|web| web.stop = STOP_LIMIT * 3);
 
     scene.begin(End::Transfer);
     scene.run_for(STOP_LIMIT * 2);
