@@ -272,7 +272,7 @@ impl Assessment<'_> {
             self.found.iter().filter(|it| it.is_on(master) && it.service.as_deref() == Some(name));
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
             .or(self.find_on(master, &BLOCKS_ALL_SERVICES))
-            .or(about_service.find(|it| !is_about_probe(it)))
+            .or(about_service.find(|it| !is_about_probe(it) && !it.is(Code::ServiceKeepsExiting)))
     }
 }
 
@@ -435,8 +435,12 @@ pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
     ];
 
     // Ignore findings that need no action. Also ignore `AddressTaken`: it names the node that
-    // noticed an IP address conflict, and nothing is wrong with that node itself.
-    if !finding.needs_action() || finding.is(Code::AddressTaken) {
+    // noticed an IP address conflict, and nothing is wrong with that node itself. Short runs are
+    // only a warning (R300).
+    if !finding.needs_action()
+        || finding.is(Code::AddressTaken)
+        || finding.is(Code::ServiceKeepsExiting)
+    {
         return false;
     }
 

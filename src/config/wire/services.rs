@@ -23,6 +23,7 @@ pub use quorate_protocol::runner::messages::{
     AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase,
     RunnerReport, RunnerUndo, ServiceState, Situation,
 };
+pub use quorate_protocol::runner::short_runs::Endurance;
 
 /// The maximum number of IP addresses that the replicated record stores for one service on one
 /// node.
@@ -347,6 +348,9 @@ pub struct ServiceNodeReport {
     /// Whether the node is handing over, and the service was failing before. Not serialized.
     #[serde(skip)]
     pub has_failed_before_stop: bool,
+    /// Whether the service's programs stay up. Only the node's own daemon knows this.
+    #[serde(skip)]
+    pub endurance: Endurance,
     /// Whether the service could move to the node.
     #[serde(default)]
     pub ready: bool,

@@ -29,7 +29,7 @@ use quorate_config::settings::duration;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
-use quorate_config::wire::services::{ServiceProblem, ServiceReport, ServiceState};
+use quorate_config::wire::services::{Endurance, ServiceProblem, ServiceReport, ServiceState};
 use quorate_protocol::membership::Override;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
@@ -69,12 +69,44 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
     FindingsSample {
         findings: problems
             .filter_map(|it| finding_sample(status, &causes, it, is_upgraded))
+            .chain(unsettled_samples(status))
             .collect(),
         known: reporting
             .map(|it| &it.id)
             .chain([&status.node])
             .map(|it| it.as_str().into())
             .collect(),
+    }
+}
+
+/// Returns samples for the problems that this node cannot see at present, although nothing has
+/// shown that they are over. Such a sample keeps an incident open, and never opens one.
+fn unsettled_samples(status: &StatusReport) -> Vec<FindingSample> {
+    let mut samples = Vec::new();
+
+    // A restart or a move begins a new count of short runs. Only a long run is a recovery (R300).
+    for service in &status.services {
+        if service.on(&status.node).is_some_and(|it| it.endurance == Endurance::Unproven) {
+            let id = format!("{} of {}", Code::ServiceKeepsExiting, service.name);
+            let text =
+                format!("service {} kept exiting, and has not run for a minute yet", service.name);
+            samples.push(unsettled_sample(&id, None, &text));
+        }
+    }
+    samples
+}
+
+fn unsettled_sample(id: &str, node: Option<&str>, text: &str) -> FindingSample {
+    FindingSample {
+        subject: Subject::Finding(id.into()),
+        cause: IncidentCause::new("", "", node.map(Into::into)),
+        title: text.into(),
+        reason: text.into(),
+        advice: "read the log of the program".into(),
+        is_cause: false,
+        is_outage: false,
+        delay_min: Duration::ZERO,
+        is_failed_run: false,
     }
 }
 
@@ -141,6 +173,11 @@ fn finding_sample<'a>(
 /// Returns a key for the cause of `finding`. An incident can have several causes, and the key tells
 /// them apart. When a new cause appears in an open incident, the contacts get a reminder (M32).
 fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
+    // A program that keeps exiting on the next master too is not worth another alert.
+    if finding.is(Code::ServiceKeepsExiting) {
+        return IncidentCause::new("", "", None);
+    }
+
     let node = finding.node.as_deref().map(Into::into);
     // Findings that are not about a service all get the same key on one node, and so count as a
     // single cause. The same goes for findings about a service's IP address. Other findings about a

@@ -21,7 +21,7 @@ use quorate_config::wire::frame::Class;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport};
 use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{
-    LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+    Endurance, LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
 use quorate_monitor::daemon::samples::{sample, service_sample, service_samples};
 
@@ -107,6 +107,7 @@ impl Scene {
             has_failed_run: false,
             overrun_stop_ms: None,
             has_failed_before_stop: false,
+            endurance: Endurance::Proven,
             ready: true,
             obstacle: None,
             problem: None,
@@ -974,6 +975,22 @@ fn an_idle_service_on_the_master_counts_as_starting_unless_its_start_is_blocked(
     web.reason = Some("its file has a mistake".into());
     let down = ServiceCondition::Down("it runs nowhere: its file has a mistake".into());
     assert_eq!(service_sample(&web, None).condition, down);
+}
+
+/// R300
+#[test]
+fn a_program_that_kept_exiting_holds_its_incident_until_it_has_had_a_long_run() {
+    let samples = |mut scene: Scene| sample(&scene.assessed(), &scene.reports).findings;
+    let finding = Finding::risk(Code::ServiceKeepsExiting, "", "").of("web").on("alpha");
+    let warning = samples(Scene::changed(|it| it.report("alpha").findings = vec![finding]));
+    assert!(warning[0].is_cause && !warning[0].is_outage);
+
+    let after_move = samples(Scene::changed(|it| it.web_on(BRAVO).endurance = Endurance::Unproven));
+    assert_eq!(after_move[0].subject, warning[0].subject);
+    assert_eq!(after_move[0].cause, warning[0].cause);
+    assert!(!after_move[0].is_cause);
+
+    assert!(samples(Scene::changed(|_| {})).is_empty());
 }
 
 /// R298

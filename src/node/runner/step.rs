@@ -370,6 +370,7 @@ impl StepRun {
             transition: self.unit_restarts.transition,
             transition_noticed_after: self.unit_restarts.noticed_after,
             unit_restarts: self.unit_restarts.count,
+            unit_respawns: self.unit_restarts.respawns,
             awaits_unit_check: self.requested_check.is_some(),
         }
     }

@@ -24,7 +24,7 @@ use log::Level;
 use quorate_config::settings::service::{SERVICES_MAX, is_name};
 use quorate_config::wire::peer_link::PeerServiceRequest;
 use quorate_config::wire::services::{
-    NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
+    Endurance, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
 };
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::MemberRole;
@@ -306,9 +306,10 @@ fn bounded(mut node: NodeServices) -> NodeServices {
     node.position = node.position.filter(|name| is_name(name));
 
     for service in node.services.values_mut() {
-        // Keep `is_starting` out of the replicated record. Only the election needs it, and it would
-        // cause two commits for each restart of a service.
+        // Keep these fields out of the replicated record. Only the local daemon needs them, and
+        // each would cause two commits for each restart of a service.
         service.is_starting = false;
+        service.endurance = Endurance::Proven;
         service.addresses.truncate(RECORDED_ADDRESSES_MAX);
 
         let texts = [

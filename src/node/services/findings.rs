@@ -10,7 +10,7 @@ use quorate_config::assessment::older;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{LocalService, RunnerPhase, ServiceState};
+use quorate_config::wire::services::{Endurance, LocalService, RunnerPhase, ServiceState};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
@@ -57,8 +57,8 @@ impl Services {
     }
 
     /// Returns the findings about the service runner and about services whose last run on this node
-    /// failed. `disk` is a finding about the disk, which may explain why the runner cannot write
-    /// its record file.
+    /// failed, or whose program keeps exiting. `disk` is a finding about the disk, which may explain
+    /// why the runner cannot write its record file.
     pub(crate) fn findings(&self, disk: Option<&Finding>) -> Vec<Finding> {
         let node = self.driver.name();
         let objections = self.health.objections().by_source();
@@ -79,6 +79,9 @@ impl Services {
         if let Some(report) = &state.last_report {
             for (name, service) in &report.services {
                 findings.extend(failed_run_finding(node, name, service));
+                if service.endurance == Endurance::KeepsExiting {
+                    findings.push(keeps_exiting_finding(node, name));
+                }
             }
         }
         findings
@@ -139,4 +142,15 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
         "repair what quorate service test {name} on {node} shows, then run quorate transfer {node}"
     );
     Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))
+}
+
+/// Returns the warning about a service whose program has had too many short runs (R300).
+fn keeps_exiting_finding(node: &NodeId, name: &str) -> Finding {
+    let message = format!("service {name} keeps exiting on {node}");
+    let advice = format!(
+        "read its log on {node}; if it exits with 0 on purpose, set `recycles: true` in its step"
+    );
+    Finding::risk(Code::ServiceKeepsExiting, message, advice)
+        .with_detail(": each of its last five runs ended within a minute")
+        .of(name)
 }

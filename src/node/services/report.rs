@@ -296,6 +296,7 @@ impl RecordView<'_> {
             trial_ms: service.and_then(|it| it.trial_ms),
             has_failed_run: service.is_some_and(|it| it.has_failed_run),
             has_failed_before_stop: service.is_some_and(|it| it.has_failed_before_stop),
+            endurance: service.map(|it| it.endurance).unwrap_or_default(),
             overrun_stop_ms: if is_down { None } else { service.and_then(|it| it.overrun_stop_ms) },
             last_failure: service
                 .and_then(|it| ServiceFailure::of_last_run(member.id.as_str(), name, it)),

@@ -102,6 +102,9 @@ pub struct StepProgress {
     pub transition_noticed_after: Duration,
     /// How often the init system has been seen to restart the step's unit.
     pub unit_restarts: u32,
+    /// How often systemd has started the unit's program again after an exit. A requested restart
+    /// resets this count.
+    pub unit_respawns: u64,
     /// Whether the result of a [`StepOrder::CheckUnit`] is still missing.
     pub awaits_unit_check: bool,
 }

@@ -6,6 +6,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::runner::short_runs::Endurance;
+
 /// The node's role and the cluster state that the daemon sends to the runner. The lease is sent
 /// separately.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -233,6 +235,8 @@ pub struct LocalService {
     /// Whether this master is starting or restarting the service, and the start has not timed out.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_starting: bool,
+    #[serde(skip_serializing_if = "Endurance::is_proven")]
+    pub endurance: Endurance,
     /// Whether `obstacle` reports a failed run: the service was started on this node, and then
     /// failed (R177).
     #[serde(skip_serializing_if = "core::ops::Not::not")]

@@ -26,6 +26,7 @@ pub mod lease;
 mod round;
 mod service;
 mod sequence;
+pub mod short_runs;
 mod rerun;
 mod cleanup;
 mod leftovers;

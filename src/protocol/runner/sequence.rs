@@ -31,6 +31,7 @@ use crate::runner::lease::Limits;
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, StepContext};
 use crate::runner::round::Round;
+use crate::runner::short_runs::{Endurance, ShortRuns};
 
 /// The shortest time from the start of a program to its next start after a planned exit (R295).
 const RESPAWN_AFTER: Duration = Duration::from_secs(1);
@@ -75,6 +76,7 @@ struct Run {
     exited: Option<Moment>,
     /// Whether the program has had a planned exit, and the run that replaces it is not up yet.
     is_respawning: bool,
+    short_runs: ShortRuns,
 }
 
 impl Run {
@@ -89,6 +91,7 @@ impl Run {
             transition_since: round.now,
             exited: None,
             is_respawning: false,
+            short_runs: ShortRuns::default(),
         }
     }
 
@@ -97,6 +100,9 @@ impl Run {
         let mut has_restarted = progress.unit_restarts != self.progress.unit_restarts;
         if progress.transition != self.progress.transition {
             self.transition_since = now;
+        }
+        if progress.unit_respawns > self.progress.unit_respawns {
+            self.short_runs = self.short_runs.after_exit();
         }
         self.progress.clone_from(progress);
 
@@ -109,6 +115,8 @@ impl Run {
         }
         if has_exited {
             self.exited.get_or_insert(now);
+        } else if progress.is_started && progress.transition.is_none() {
+            self.short_runs.note_running(now);
         }
         has_restarted
     }
@@ -237,6 +245,12 @@ impl Sequence {
         working.filter_map(|run| run.progress.transition).min()
     }
 
+    /// Returns the worst endurance among the programs that were started (R300).
+    pub(super) fn endurance(&self) -> Endurance {
+        let runs = self.steps.iter().zip(&self.runs);
+        runs.map(|(applied, run)| run.short_runs.endurance(&applied.step)).max().unwrap_or_default()
+    }
+
     /// Whether a program has had a planned exit, and is not up again yet.
     pub(super) fn is_respawning(&self) -> bool {
         self.runs.iter().any(|run| run.is_respawning)
@@ -338,7 +352,8 @@ impl Sequence {
                     format!("service {service}: {step} exited with code 0; starting it again");
                 round.effects.notes.push(note);
             }
-            *run = Run { is_respawning: true, ..Run::begin(applied, limits, round) };
+            let short_runs = run.short_runs.after_exit();
+            *run = Run { is_respawning: true, short_runs, ..Run::begin(applied, limits, round) };
         }
     }
 
@@ -406,7 +421,8 @@ impl Sequence {
     /// Returns the next time at which the sequence has to act without an event.
     pub(super) fn next_wake(&self, now: Moment) -> Option<Moment> {
         let forced_stop = self.limits.map(|it| it.until);
-        let times = self.runs.iter().filter_map(Run::respawn_at).chain(forced_stop);
+        let of_runs = self.runs.iter().flat_map(|run| [run.respawn_at(), run.short_runs.long_at]);
+        let times = of_runs.flatten().chain(forced_stop);
         times.filter(|at| !now.may_have_reached(*at)).reduce(Moment::earliest)
     }
 

@@ -870,6 +870,9 @@ codes! {
         ServiceDown = "service-down":
             "A service runs nowhere, has failed on the master, or is still starting or stopping.",
             "Run quorate service test NAME on the master, and read the log of its service runner.";
+        ServiceKeepsExiting = "service-keeps-exiting":
+            "A program of a service has exited five times in a row, each time within a minute.",
+            "Read its log. If it exits with 0 on purpose, set recycles: true in its step.";
         ServiceHeld = "service-held":
             "quorate service stop has stopped a service in the whole cluster.",
             "Run quorate service start NAME when it should run again.";

@@ -311,7 +311,8 @@ impl StepRun {
     /// Handles a check that has found no fault with the step's unit.
     fn follow_unit(&mut self, activity: Option<UnitActivity>) {
         match activity {
-            Some(UnitActivity::Running { start_time }) => {
+            Some(UnitActivity::Running { start_time, respawns }) => {
+                self.unit_restarts.respawns = respawns;
                 self.unit_restarts.note_running(start_time);
                 self.count_check(None);
             }

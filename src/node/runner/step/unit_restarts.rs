@@ -16,6 +16,8 @@ pub(super) struct UnitRestarts {
     start_time: Option<u64>,
     /// The number of restarts that have succeeded.
     pub(super) count: u32,
+    /// The `respawns` that the last check has reported.
+    pub(super) respawns: u64,
 }
 
 impl UnitRestarts {

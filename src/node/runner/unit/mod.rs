@@ -102,8 +102,9 @@ impl Unit<'_> {
         }
 
         let start_time = states.iter().filter_map(|it| it.start_time).max().unwrap_or(0);
+        let respawns = states.iter().map(|it| it.respawns).max().unwrap_or(0);
         self.expect_running(states)?;
-        Ok(UnitActivity::Running { start_time })
+        Ok(UnitActivity::Running { start_time, respawns })
     }
 
     fn states(self, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
@@ -261,6 +262,8 @@ pub(super) enum UnitActivity {
     /// system does not show that.
     Running {
         start_time: u64,
+        /// The highest `MemberState::respawns` of the unit and its parts.
+        respawns: u64,
     },
     /// The stop has taken at least `elapsed` so far.
     Stopping {
@@ -272,7 +275,9 @@ pub(super) enum UnitActivity {
 impl UnitActivity {
     pub(super) fn line(self) -> String {
         match self {
-            Self::Running { start_time } => format!("running since {start_time}"),
+            Self::Running { start_time, respawns } => {
+                format!("running since {start_time}/{respawns}")
+            }
             Self::Stopping { elapsed } => format!("stopping for {}", elapsed.as_millis()),
             Self::Starting => "starting".to_owned(),
         }
@@ -280,7 +285,13 @@ impl UnitActivity {
 
     pub(super) fn parse(line: &str) -> Option<Self> {
         match line.rsplit_once(' ') {
-            Some(("running since", time)) => Some(Self::Running { start_time: time.parse().ok()? }),
+            Some(("running since", numbers)) => {
+                let (time, respawns) = numbers.split_once('/')?;
+                Some(Self::Running {
+                    start_time: time.parse().ok()?,
+                    respawns: respawns.parse().ok()?,
+                })
+            }
             Some(("stopping for", ms)) => {
                 Some(Self::Stopping { elapsed: Duration::from_millis(ms.parse().ok()?) })
             }
@@ -337,6 +348,8 @@ struct MemberState {
     /// When the unit was started, by a clock of the init system. `None` unless that start is known
     /// to have been requested.
     start_time: Option<u64>,
+    /// How often the program was started again after an exit. Only systemd reports this.
+    respawns: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -114,6 +114,7 @@ pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
             stopping_for: Duration::ZERO,
             has_crashed: state == UnitState::Crashed && transition.is_none(),
             start_time: start_time(&name),
+            respawns: 0,
             name,
         });
     }

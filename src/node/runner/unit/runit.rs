@@ -74,6 +74,7 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
         stopping_for: Duration::ZERO,
         has_crashed: state == UnitState::Crashed,
         start_time: None,
+        respawns: 0,
     };
 
     // A new runsv starts a second copy by itself, unless the service has a `down` file.

@@ -13,6 +13,7 @@ use crate::runner::effects::{ProbeState, UnitTransition};
 use crate::runner::leftovers::Leftover;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
+use crate::runner::sequence::Sequence;
 
 impl ServiceRun {
     /// Builds the service's part of the report to the daemon. `store_failure` is the error message
@@ -57,6 +58,7 @@ impl ServiceRun {
             is_failure_shared: self.is_failure_shared(),
             trial_ms: self.trial_time().map(as_ms),
             is_starting: obstacle.is_none() && store_failure.is_none() && self.is_starting(),
+            endurance: self.sequence().map(Sequence::endurance).unwrap_or_default(),
             has_failed_run: obstacle.is_none() && failed_run_obstacle.is_some(),
             has_failed_before_stop: self.has_failed_before_stop,
             overrun_stop_ms: self.overrun.map(|overrun| as_ms(overrun.allowed)),

@@ -251,3 +251,31 @@ fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
         },
     );
 }
+
+/// R295, R300
+#[test]
+fn a_unit_that_keeps_exiting_is_a_warning_unless_it_recycles() {
+    side_by_side([(false, 11), (true, 5)], |(recycles, seconds)| {
+        let define = |machine: &Machine| {
+            machine.write("app", &format!("echo >>/run/starts; exec sleep {seconds}"));
+            machine.define("app", ". /app");
+            let restart = "[Service]\nRestart=always\nRestartSec=5\n";
+            machine.write("etc/systemd/system/app.service.d/restart.conf", restart);
+        };
+        let Some(machine) = machine_with_unit("systemd", define) else { return };
+        machine.must(&format!("quorate service set shop run.recycles={recycles}"));
+        machine.must("quorate service stop shop; : >/run/starts");
+        let failures = || machine.must("quorate events").matches("has failed").count();
+        let earlier_failures = failures();
+        machine.run("quorate service start shop");
+
+        for count in 1..=7 {
+            eventually("the program starts again", || {
+                fs::metadata(machine.file("run/starts")).unwrap().len() >= count
+            });
+        }
+        let status = machine.run("quorate status --json").stdout;
+        assert_eq!(status.contains("service-keeps-exiting"), !recycles, "{status}");
+        assert_eq!(failures(), earlier_failures);
+    });
+}

@@ -154,8 +154,12 @@ impl Member {
     }
 
     /// `NRestarts` counts the starts by `Restart=`, and a requested start resets it.
+    pub(super) fn respawns(&self) -> u64 {
+        self.number("NRestarts").unwrap_or(0)
+    }
+
     fn is_start_requested(&self) -> bool {
-        self.number("NRestarts").is_none_or(|count| count == 0)
+        self.respawns() == 0
     }
 
     /// Returns whether the unit's program has just exited successfully, and not too early (R295).

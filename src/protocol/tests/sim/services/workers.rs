@@ -16,6 +16,7 @@ use crate::runner::definition::{Definition, Step};
 use crate::runner::effects::{FailureCause, Input};
 use crate::runner::messages::{LocalService, ServiceState};
 use crate::runner::mutant::{DISABLED, RunnerRule};
+use crate::runner::short_runs::Endurance;
 use crate::tests::sim::random::Draw;
 
 const SEEDS: Range<u64> = 1..9;
@@ -177,6 +178,7 @@ fn a_worker_that_recycles_never_fails_and_is_started_at_most_once_a_second() {
         for _ in 0..50 {
             scene.exit_four_times(FailureCause::CleanExit, millis(100));
             assert_eq!(scene.report("web").failure, None, "seed {seed}");
+            assert_eq!(scene.report("web").endurance, Endurance::Proven, "seed {seed}");
         }
 
         let starts = scene.host().steps.resources.starts.len();
@@ -192,6 +194,36 @@ fn a_worker_that_recycles_still_fails_in_any_other_way() {
         let mut scene = Scene::with_recycling_worker(1);
         scene.exit_four_times(cause, seconds(5));
         assert!(scene.has_moved() && scene.report("web").has_failed_run, "{cause:?}");
+    }
+}
+
+/// R300
+#[test]
+fn five_short_runs_in_a_row_are_reported_until_a_run_has_lasted_a_minute() {
+    for (seed, run) in SEEDS.zip([seconds(11), seconds(58)].into_iter().cycle()) {
+        let mut scene = Scene::new(seed, QUICK, QUICK);
+        // The first exit ends a long run.
+        for short_runs in 0..8 {
+            scene.host().steps.exit_command(FailureCause::CleanExit);
+            scene.run_for(run);
+            let is_reported = scene.report("web").endurance == Endurance::KeepsExiting;
+            assert_eq!(is_reported, short_runs >= 5, "seed {seed}");
+        }
+        assert!(!scene.has_moved() && scene.report("web").obstacle.is_none(), "seed {seed}");
+
+        scene.run_for(seconds(62) - run);
+        assert_eq!(scene.report("web").endurance, Endurance::Proven, "seed {seed}");
+    }
+}
+
+/// R300
+#[test]
+fn a_long_run_begins_a_new_count_of_short_runs() {
+    let mut scene = Scene::new(1, QUICK, QUICK);
+    for run in [11, 11, 11, 11, 62].repeat(3) {
+        scene.host().steps.exit_command(FailureCause::CleanExit);
+        scene.run_for(seconds(run));
+        assert_ne!(scene.report("web").endurance, Endurance::KeepsExiting);
     }
 }
 
