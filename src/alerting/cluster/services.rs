@@ -49,6 +49,8 @@ pub enum OutageCause {
     NoMaster,
     /// The master does not have the service's definition file.
     MissingFile,
+    /// The service has stopped, and the handover waits for another one. `advice` ends that wait.
+    SlowHandover { advice: String },
     /// The cause is none of the above, or the service is running.
     Other,
 }
@@ -59,9 +61,12 @@ pub enum ServiceCondition {
     /// The service is starting. An open incident stays open in this state. A new incident is opened
     /// only if the start takes too long.
     Starting,
-    /// The service is being stopped on purpose, and is within its `stop` time. Or it has stopped,
-    /// and the handover waits for such a service. This opens no incident (R298).
+    /// The service is being stopped on purpose, and is within its `stop` time. This opens no
+    /// incident (R298).
     Draining,
+    /// The service has stopped, and the handover waits for one that is `Draining`. This opens no
+    /// incident. After a long wait the service is `Down`, since the beginning of the wait (R298).
+    Waiting,
     /// The service is being stopped on purpose, but no `stop` time limits the wait. For example,
     /// the handover waits for a hook. This opens an incident only if it takes too long.
     ///
@@ -126,19 +131,19 @@ impl TrackedService {
     /// Returns whether the service is already down, and the new sample `next` only shows an
     /// after-effect of that outage instead of a new cause.
     fn is_consequence_of_outage(&self, next: &ServiceSample) -> bool {
-        use ServiceCondition::{Down, Draining, Stopping};
+        use ServiceCondition::{Down, Draining, Stopping, Waiting};
 
         match (&self.sample.condition, &next.condition) {
             // A service that has failed is stopped before it moves to another node. It still counts
             // as down during that stop.
             (Down(_), Stopping) => true,
             // A runner that exits may stop a sound service just before the handover begins (R298).
-            (Down(_), Draining) => self.sample.cause != OutageCause::Other,
+            (Down(_), Draining | Waiting) => self.sample.cause != OutageCause::Other,
             (Down(_), Down(_)) => match next.cause {
                 OutageCause::NoMaster => true,
                 // After a service has failed, the master stops it and steps down. Samples taken
                 // meanwhile have the cause `Other`, but are only an after-effect of the failure.
-                OutageCause::Other => self.sample.has_failed(),
+                OutageCause::Other | OutageCause::SlowHandover { .. } => self.sample.has_failed(),
                 OutageCause::Failure { .. } | OutageCause::MissingFile => false,
             },
             _ => false,
@@ -148,12 +153,16 @@ impl TrackedService {
     /// Returns whether the sample `next` continues the run, stop or absence that began at `since`.
     fn is_same_period(&self, next: &ServiceSample) -> bool {
         use ServiceCondition::{
-            Down, Draining, Maintained, Overrun, Running, Starting, Stopped, Stopping,
+            Down, Draining, Maintained, Overrun, Running, Starting, Stopped, Stopping, Waiting,
         };
 
         match self.sample.condition {
             Running => next.condition == Running,
             Draining | Overrun(_) => matches!(next.condition, Draining | Overrun(_)),
+            Waiting => matches!(
+                (&next.condition, &next.cause),
+                (Waiting | Down(_), OutageCause::SlowHandover { .. })
+            ),
             Stopping => next.condition == Stopping,
             // An absence continues through any attempts to start the service.
             Starting | Down(_) => matches!(next.condition, Starting | Down(_) | Stopping),
@@ -231,6 +240,7 @@ fn open_if_due(
         ServiceCondition::Overrun(reason) => (reason.as_str(), Duration::ZERO),
         ServiceCondition::Running
         | ServiceCondition::Draining
+        | ServiceCondition::Waiting
         | ServiceCondition::Maintained
         | ServiceCondition::Stopped => return,
     };
@@ -257,9 +267,14 @@ fn open_if_due(
     }
 
     // Only the lease holder runs this code, so `roster.master` normally names this node. If it is
-    // `None`, a local problem keeps this node from running services. Include that problem in the
-    // alert.
-    let obstacle = if roster.master.is_none() { roster.own_obstacle.as_ref() } else { None };
+    // `None` outside a handover, a local problem keeps this node from running services. Include
+    // that problem in the alert.
+    let is_handing_over = matches!(service.cause, OutageCause::SlowHandover { .. });
+    let obstacle = if roster.master.is_none() && !is_handing_over {
+        roster.own_obstacle.as_ref()
+    } else {
+        None
+    };
     let reason = obstacle.map_or(reason.to_owned(), |own| format!("{reason}; {}", own.reason));
     let advice = if let Some(own) = obstacle {
         own.advice.clone()
@@ -284,6 +299,10 @@ fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {
 }
 
 fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
+    if let OutageCause::SlowHandover { advice } = &service.cause {
+        return advice.clone();
+    }
+
     let name = &service.name;
     let node = &roster.node;
     let repair = if service.cause == OutageCause::MissingFile {

@@ -301,7 +301,10 @@ fn service(service: &ServiceReport, causes: &CauseList<'_>) -> String {
         return format!("{name}: {why}");
     }
 
-    let mut text = format!("{name} {}", service.state.word());
+    let mut text = format!("{name} {}", service.state_word());
+    if !service.waits_for.is_empty() {
+        text += &format!(" for {}", service.waits_for.join(" and "));
+    }
     if service.state == ServiceState::Running
         && let Some(node) = &service.node
     {

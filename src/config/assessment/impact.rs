@@ -35,6 +35,8 @@ enum Availability<'a> {
     /// The service's last reported state cannot be relied on.
     Unknown,
     Starting(&'a str),
+    /// The service has stopped in a handover, which waits for the named service.
+    Waiting(&'a str),
     Stopping(&'a str),
     /// The service is down while the cluster is in maintenance mode.
     Maintenance,
@@ -67,6 +69,9 @@ impl Impact {
             Availability::CutOff => ("may be down".to_owned(), true),
             Availability::Unknown => ("may be DOWN".to_owned(), true),
             Availability::Starting(node) => (format!("{verb} down, and starting on {node}"), true),
+            Availability::Waiting(other) => {
+                (format!("{verb} down, and waiting for {other} to stop"), true)
+            }
             Availability::Stopping(node) => (format!("{verb} stopping on {node}"), false),
             Availability::Maintenance => (format!("{verb} down for maintenance"), true),
             Availability::Running(node) => (format!("{verb} running on {node}"), false),
@@ -102,6 +107,9 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
         ServiceState::Running if !is_unreliable => Availability::Running(node),
         ServiceState::Starting | ServiceState::Backup if !is_unreliable => {
             Availability::Starting(node)
+        }
+        ServiceState::Stopping if !service.waits_for.is_empty() => {
+            Availability::Waiting(&service.waits_for[0])
         }
         ServiceState::Stopping if !is_unreliable => Availability::Stopping(node),
         ServiceState::Running

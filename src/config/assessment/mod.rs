@@ -43,7 +43,9 @@ use crate::wire::monitoring::ObstacleReport;
 
 pub use causes::Causes;
 pub use impact::Impact;
-pub use services::{awaits_pull, blocks_takeover, is_about_obstacle, is_about_probe};
+pub use services::{
+    advice_for_wait, awaits_pull, blocks_takeover, is_about_obstacle, is_about_probe,
+};
 pub use voters::disk;
 
 /// The maximum number of findings about observers. Further ones are dropped, which loses little,

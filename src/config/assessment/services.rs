@@ -213,7 +213,10 @@ impl Assessment<'_> {
             let place = service.node.as_deref().or(master).unwrap_or("the master");
 
             if let Some(mut finding) = self.unavailability(service, place) {
-                if finding.needs_action() {
+                // The handover explains a long wait, but must not turn it into a notice (R298).
+                let has_waited_too_long =
+                    !service.waits_for.is_empty() && service.outage().is_some();
+                if finding.needs_action() && !has_waited_too_long {
                     finding = finding.because(self.cause_of_outage(name, place));
                 }
                 self.add_with_subject(&subject, finding.with_title(&title).of(name));
@@ -251,7 +254,10 @@ impl Assessment<'_> {
 
         let Some(why) = service.outage() else {
             // The service is in a transitional state, such as starting or stopping.
-            let message = format!("it is {} on {place}", service.state.word());
+            let message = match &service.reason {
+                Some(wait) if !service.waits_for.is_empty() => format!("{wait} on {place}"),
+                Some(_) | None => format!("it is {} on {place}", service.state.word()),
+            };
             let advice = format!("if that lasts, read the log of the service runner on {place}");
             return Some(Finding::risk(Code::ServiceDown, message, advice));
         };
@@ -261,7 +267,8 @@ impl Assessment<'_> {
             return Some(Finding::expected(Code::ServiceDown, why, advice));
         }
 
-        let advice = format!("run quorate service test {name} on {place}");
+        let advice = advice_for_wait(service)
+            .unwrap_or_else(|| format!("run quorate service test {name} on {place}"));
         Some(Finding::outage(Code::ServiceDown, why, advice).with_failure(service.failure()))
     }
 
@@ -414,6 +421,16 @@ impl ServiceOnNode<'_> {
     fn command(self, verb: &str) -> String {
         format!("run quorate service {verb} {} on {}", self.service.name, self.node.node)
     }
+}
+
+/// Returns how to end the wait, if `service` is waiting for another service to stop.
+pub fn advice_for_wait(service: &ServiceReport) -> Option<String> {
+    let awaited = service.waits_for.first()?;
+    let node = service.node.as_ref()?;
+    Some(format!(
+        "let {awaited} finish; or kill it with quorate service set {awaited} stop=1s on {node}, \
+         and restore `stop` afterwards"
+    ))
 }
 
 /// Returns whether running `service pull` on the finding's node would resolve `finding`.

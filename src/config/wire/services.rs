@@ -300,6 +300,10 @@ pub struct ServiceReport {
     pub addresses: Vec<String>,
     /// Why the service has failed, or why it runs nowhere.
     pub reason: Option<String>,
+    /// If this service has stopped in a handover, the services that are still stopping. The state
+    /// is `stopping` for the first 90 s of that wait, and then `idle`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits_for: Vec<String>,
     /// The digest of the definition that all nodes should have; null if the cluster has not
     /// recorded one.
     pub wanted: Option<String>,
@@ -409,6 +413,11 @@ impl ServiceReport {
     /// Returns the state that the master itself has reported.
     pub fn on_master(&self) -> Option<&ServiceNodeReport> {
         self.on(self.node.as_deref()?)
+    }
+
+    /// Returns the name of the service's state, as shown to users.
+    pub fn state_word(&self) -> &'static str {
+        if self.waits_for.is_empty() { self.state.word() } else { "waiting" }
     }
 
     /// Returns a failure that a node has had with the wanted version of the service file, which is

@@ -23,7 +23,7 @@ use quorate_alerting::cluster::services::{
 };
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
-    Causes, SelfReports, awaits_pull, is_about_obstacle, is_about_probe,
+    Causes, SelfReports, advice_for_wait, awaits_pull, is_about_obstacle, is_about_probe,
 };
 use quorate_config::settings::duration;
 use quorate_config::wire::codes::Code;
@@ -273,7 +273,11 @@ pub fn service_samples(
         let mut sample = service_sample(service, maintenance);
         let has_failed = service.on_master().is_some_and(|it| it.has_failed_before_stop);
         if sample.condition == ServiceCondition::Stopping && is_in_time && !has_failed {
-            sample.condition = ServiceCondition::Draining;
+            sample.condition = if service.waits_for.is_empty() {
+                ServiceCondition::Draining
+            } else {
+                ServiceCondition::Waiting
+            };
         }
         samples.push(sample);
     }
@@ -327,6 +331,10 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
 }
 
 fn outage_cause(service: &ServiceReport) -> OutageCause {
+    if let Some(advice) = advice_for_wait(service) {
+        return OutageCause::SlowHandover { advice };
+    }
+
     let is_missing = service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing));
 
     match &service.node {

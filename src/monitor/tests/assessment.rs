@@ -124,6 +124,7 @@ impl Scene {
             since: None,
             addresses: Vec::new(),
             reason: None,
+            waits_for: Vec::new(),
             wanted: Some("1".into()),
             removed: false,
             pending: false,
@@ -1018,4 +1019,32 @@ fn a_handover_is_no_outage_while_any_service_is_within_its_stop_time() {
     stopped.nodes[ALPHA].state = Some(ServiceState::Stopping);
     stopped.nodes[ALPHA].has_failed_before_stop = true;
     assert_eq!(service_samples(&[stopped], None)[0].condition, Stopping);
+}
+
+/// R298
+#[test]
+fn a_service_that_waits_for_a_worker_is_a_notice_and_later_an_outage() {
+    for (state, level, impact) in [
+        (ServiceState::Stopping, "notice", "web is down, and waiting for rq to stop"),
+        (ServiceState::Idle, "alarm", "web is DOWN on all nodes"),
+    ] {
+        let mut scene = Scene::changed(|scene| {
+            scene.status.stopping = Some("alpha is stopping".into());
+            let web = &mut scene.status.services[0];
+            let mut worker =
+                ServiceReport { name: "rq".into(), state: ServiceState::Stopping, ..web.clone() };
+            worker.nodes[ALPHA].state = Some(ServiceState::Stopping);
+
+            web.state = state;
+            web.waits_for = vec!["rq".into()];
+            scene.status.services.push(worker);
+        });
+        let status = scene.assessed();
+        assert_eq!(status.summary.unwrap().headline.unwrap(), impact);
+        assert_eq!(scene.verdict().0, level);
+
+        let samples = service_samples(&status.services, None);
+        assert_eq!(samples[0].condition == ServiceCondition::Waiting, level == "notice");
+        assert_eq!(samples[1].condition, ServiceCondition::Draining);
+    }
 }

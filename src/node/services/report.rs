@@ -9,7 +9,7 @@
 //! | function | decides |
 //! |---|---|
 //! | `master_entry` | which node counts as master, and whether its entry is current |
-//! | `state_of_stopped`, `state_of_enabled` | the state of the service, and the reason for it |
+//! | `state_of_stopped`, `state_of_waiting`, `state_of_enabled` | the state, and its reason |
 //! | `obstacle` | the most important reason why one member cannot run the service |
 //! | `warnings` | whether the service could run on two nodes at once |
 //!
@@ -28,6 +28,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_config::settings::names;
 use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::ServiceProblem::{
     CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
@@ -124,8 +125,11 @@ impl RecordView<'_> {
         let master = self.master_entry(name);
         let removed = self.is_removed(name);
         let is_stopped = removed || stopped.contains(name);
+        let waits_for = if is_stopped { Vec::new() } else { self.awaited_by(name) };
         let (state, reason) = if is_stopped {
             state_of_stopped(master.current(), removed)
+        } else if !waits_for.is_empty() {
+            state_of_waiting(master, &waits_for)
         } else {
             self.state_of_enabled(name, master)
         };
@@ -158,6 +162,7 @@ impl RecordView<'_> {
             since: master.since(state),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
+            waits_for: waits_for.into_iter().map(str::to_owned).collect(),
             pending: is_new_to_master && (wanted.is_some() || is_undefined),
             wanted,
             removed,
@@ -184,6 +189,19 @@ impl RecordView<'_> {
             service: found.map(|(_, service)| service),
             is_current: found.is_some_and(|(node, _)| node.term == acting.term.0),
         }
+    }
+
+    /// If the service `name` has stopped in a handover, returns the services that are still
+    /// stopping.
+    fn awaited_by(&self, name: &str) -> Vec<&str> {
+        let Some(outgoing) = &self.status.stopping_master else { return Vec::new() };
+        let Some((node, service)) = self.on(outgoing.as_str(), name) else { return Vec::new() };
+        if service.state != ServiceState::Idle || service.digest.is_none() {
+            return Vec::new();
+        }
+
+        let stopping = node.services.iter().filter(|(_, it)| it.state == ServiceState::Stopping);
+        stopping.map(|(name, _)| name.as_str()).collect()
     }
 
     /// Returns this node's own report about the service `name`, if its service file is valid and
@@ -405,6 +423,14 @@ fn state_of_stopped(
         }
     }
     (ServiceState::Stopped, is_removed.then(|| "it was removed".to_owned()))
+}
+
+/// Returns the state of a service that has stopped in a handover, and the reason for that state.
+/// The `awaited` services are still stopping (R298).
+fn state_of_waiting(master: MasterEntry<'_>, awaited: &[&str]) -> (ServiceState, Option<String>) {
+    let is_outage = master.service.is_some_and(|it| it.has_waited_too_long);
+    let state = if is_outage { ServiceState::Idle } else { ServiceState::Stopping };
+    (state, Some(format!("it is waiting for {} to stop", names::abridged(awaited, awaited.len()))))
 }
 
 /// Describes the service's current failure on the master, if there is one. If that failure is also

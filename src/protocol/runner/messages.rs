@@ -244,6 +244,9 @@ pub struct LocalService {
     /// Whether mastership is ending, and the service was failing when that began (R298).
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_before_stop: bool,
+    /// Whether the service has stopped for a handover so long ago that this is an outage (R298).
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_waited_too_long: bool,
     /// The service's `stop` time, if a planned stop has just used it up without finishing (R298).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overrun_stop_ms: Option<u64>,

@@ -35,6 +35,10 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
+    pub(super) fn is_mastership_ending(&self) -> bool {
+        self.lease.is_some() && self.duty.is_none()
+    }
+
     /// Allocates the id for a new run of a step, and queues the `order` that begins the run.
     pub(super) fn begin_run(&mut self, order: StepOrder) -> RunId {
         self.last_run.0 += 1;

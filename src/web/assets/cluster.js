@@ -94,7 +94,8 @@ const findingEntry = ({ id, code, state, message, advice, consequences = [] }) =
 function serviceEntry(service) {
   const { name, state, node, since, addresses = [], reason, nodes } = service;
   const tone = { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
-  const where = state === 'idle' ? 'runs nowhere' : state + (node && state !== 'stopped' ? ` on ${node}` : '');
+  const word = service.waits_for ? 'waiting' : state;
+  const where = state === 'idle' ? 'runs nowhere' : word + (node && state !== 'stopped' ? ` on ${node}` : '');
   // As in `quorate service list`: the daemon's verdict on each node to which it could move.
   const others = nodes.filter(one => one.node !== node), ready = others.filter(one => one.ready).map(one => one.node);
   return h('li.ends.wrap', { key: name }, h('div',

@@ -97,7 +97,7 @@ fn state_cell(service: &ServiceReport) -> &'static str {
     if service.removed && service.state == ServiceState::Stopped {
         "removed"
     } else {
-        service.state.word()
+        service.state_word()
     }
 }
 

@@ -123,6 +123,10 @@ pub(super) struct ServiceRun {
     has_failed_before_stop: bool,
     /// The last planned stop, if it took too long and has ended only recently (R298).
     overrun: Option<Overrun>,
+    /// When the wait of this stopped service for the end of mastership becomes an outage (R298).
+    wait_limit: Option<Moment>,
+    /// Whether `wait_limit` had passed in the latest round.
+    has_waited_too_long: bool,
     master_failures: Failures,
     backup_failures: Failures,
     /// The failure message of a service that is down and is not restarted because of maintenance
@@ -184,6 +188,7 @@ impl ServiceRun {
         if let Some(sequence) = self.sequence.take() {
             self.advance_sequence(sequence, round);
         }
+        self.time_wait(round);
         self.rerun_backup(round);
         self.watch_units(round);
         self.cleanup.advance(self.definition.as_deref(), round);
@@ -233,8 +238,7 @@ impl ServiceRun {
         let may_run = self.definition.is_some() && !self.is_stopped;
         let wanted = if may_run { round.duty.map(|duty| (duty.role, duty.term)) } else { None };
 
-        let is_mastership_ending = round.lease.is_some() && round.duty.is_none();
-        self.has_failed_before_stop = is_mastership_ending && self.is_failing();
+        self.has_failed_before_stop = round.is_mastership_ending() && self.is_failing();
 
         if wanted != self.wanted {
             self.wanted = wanted;
@@ -635,6 +639,7 @@ impl ServiceRun {
             self.master_failures.restart_at,
             self.backup_failures.restart_at,
             self.overrun.map(|overrun| overrun.reported_until),
+            self.wait_limit.filter(|limit| !now.may_have_reached(*limit)),
             self.trial_end().filter(|end| !now.may_have_reached(*end)),
         ];
         all.into_iter().flatten().reduce(Moment::earliest)

@@ -18,6 +18,9 @@ use crate::runner::sequence::Sequence;
 /// How long a stop that took too long stays in the reports. After a handover, the next master needs
 /// this time to open the incident.
 const OVERRUN_REPORTED_FOR: Duration = Duration::from_secs(10);
+/// How long a stopped service may wait for the others before that is an outage. This is the default
+/// `stop` time.
+const WAIT_MAX: Duration = Duration::from_secs(90);
 
 /// The groups in which the services stop, in order. The services of one group stop side by side.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -76,6 +79,21 @@ impl ServiceRun {
     /// Whether the master's steps keep running only because it is not their turn to stop.
     pub(super) fn awaits_turn(&self) -> bool {
         !self.is_master() && self.master_sequence().is_some_and(|it| !it.is_stopping())
+    }
+
+    /// Times the wait of a service that has stopped, while mastership has yet to end (R298).
+    pub(super) fn time_wait(&mut self, round: &Round<'_>) {
+        // A service with only `health` or `backup` has nothing on the master that a client misses.
+        let is_missed = self
+            .definition
+            .as_ref()
+            .is_some_and(|it| !it.run.is_empty() || !it.addresses.is_empty() || it.is_permanent);
+        if is_missed && round.is_mastership_ending() && self.master_sequence().is_none() {
+            self.wait_limit.get_or_insert(round.now.after(WAIT_MAX));
+        } else {
+            self.wait_limit = None;
+        }
+        self.has_waited_too_long = self.wait_limit.is_some_and(|at| round.now.may_have_reached(at));
     }
 
     /// Records that the master's steps in `sequence` have used up the service's `stop` time.

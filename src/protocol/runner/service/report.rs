@@ -61,6 +61,7 @@ impl ServiceRun {
             endurance: self.sequence().map(Sequence::endurance).unwrap_or_default(),
             has_failed_run: obstacle.is_none() && failed_run_obstacle.is_some(),
             has_failed_before_stop: self.has_failed_before_stop,
+            has_waited_too_long: self.has_waited_too_long,
             overrun_stop_ms: self.overrun.map(|overrun| as_ms(overrun.allowed)),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),

@@ -41,7 +41,10 @@ const ENDS: [End; 3] =
 
 impl Scene {
     fn new(seed: u64, worker_stop: Duration, disk_stop: Duration) -> Self {
-        let plan = Plan { has_address: true, ..Plan::plain(disk_stop) };
+        Self::with_plan(seed, Plan { has_address: true, ..Plan::plain(disk_stop) }, worker_stop)
+    }
+
+    fn with_plan(seed: u64, plan: Plan, worker_stop: Duration) -> Self {
         let mut world = World::with_plan(plan, Draw::new(seed), false);
         world.run_for(seconds(90), |_| {});
 
@@ -359,5 +362,27 @@ fn a_stop_is_reported_for_a_while_if_it_uses_up_its_time() {
 
         scene.run_for(seconds(10));
         assert_eq!(scene.report("web").overrun_stop_ms, None);
+    }
+}
+
+/// R298
+#[test]
+fn only_a_stopped_service_that_has_waited_90_seconds_is_reported() {
+    for end in ENDS {
+        for (has_address, drain, is_reported) in
+            [(false, 85, false), (false, 95, true), (true, 95, false)]
+        {
+            let plan = Plan { has_address, ..Plan::plain(QUICK) };
+            let mut scene = Scene::with_plan(1, plan, seconds(drain));
+            scene.edit_worker(|web| web.stop = seconds(600));
+            scene.begin(end);
+
+            scene.run_for(seconds(drain - 1));
+            assert_eq!(scene.report("disk").has_waited_too_long, is_reported, "{end:?}, {drain}");
+            assert!(!scene.report("web").has_waited_too_long);
+
+            scene.run_for(seconds(30));
+            assert!(scene.has_moved() && !scene.report("disk").has_waited_too_long, "{end:?}");
+        }
     }
 }
