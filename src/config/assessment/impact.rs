@@ -7,7 +7,7 @@ use super::links::is_known_to_be_down;
 use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::StatusReport;
-use crate::wire::findings::Finding;
+use crate::wire::findings::{Finding, Weight};
 use crate::wire::services::{ServiceProblem, ServiceReport, ServiceState};
 use quorate_protocol::membership::MemberRole;
 
@@ -111,7 +111,10 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
         ServiceState::Stopping if !service.waits_for.is_empty() => {
             Availability::Waiting(&service.waits_for[0])
         }
-        ServiceState::Stopping if !is_unreliable => Availability::Stopping(node),
+        // In a shutdown, the runner exits before the handover ends.
+        ServiceState::Stopping if !is_unreliable || status.stopping.is_some() => {
+            Availability::Stopping(node)
+        }
         ServiceState::Running
         | ServiceState::Starting
         | ServiceState::Backup
@@ -130,7 +133,9 @@ fn makes_state_unreliable(finding: &Finding, service: &str, master: &str) -> boo
     if !finding.needs_action() {
         return false;
     }
-    if finding.is(Code::RunnerDown) || finding.is(Code::NodeSilent) {
+    // With a lower weight, the runner is merely stopping or starting, and still reports.
+    let is_runner_silent = finding.is(Code::RunnerDown) && finding.weight == Weight::Problem;
+    if is_runner_silent || finding.is(Code::NodeSilent) {
         return finding.is_on(master);
     }
 

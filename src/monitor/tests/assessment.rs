@@ -1048,3 +1048,16 @@ fn a_service_that_waits_for_a_worker_is_a_notice_and_later_an_outage() {
         assert_eq!(samples[1].condition, ServiceCondition::Draining);
     }
 }
+
+#[test]
+fn a_runner_that_stops_in_order_is_believed_and_one_that_hangs_is_not() {
+    for (finding, impact) in [
+        (Finding::risk(Code::RunnerDown, "it is stopping", ""), "web is running on alpha"),
+        (Finding::fault(Code::RunnerDown, "it hangs", ""), "web may be DOWN"),
+    ] {
+        let mut scene =
+            Scene::changed(|it| it.report("alpha").findings = vec![finding.on("alpha")]);
+        let summary = scene.assessed().summary.unwrap().text;
+        assert!(summary.starts_with(impact), "{summary}");
+    }
+}
