@@ -33,6 +33,8 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
 pub const STOPPED_KEY: &str = "stopped_services";
 /// The name by which a command of a service file runs quorate itself, wherever it is installed.
 pub const OWN_PROGRAM: &str = "quorate";
+/// The highest value of `stop`.
+pub const STOP_MAX: Duration = hours(1);
 const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
@@ -126,7 +128,7 @@ keys! {
         /// How fresh this node's data is, in place of `position` in node.yaml.
         position: Option<ServicePosition> = mapping(&POSITION, position),
         /// How long a planned stop of all steps may take.
-        stop: Duration = duration(seconds(1), hours(1)).or("90s"),
+        stop: Duration = duration(seconds(1), STOP_MAX).or("90s"),
         /// What follows if the service fails again after a restart: mastership moves, or the
         /// failure is only reported.
         on_fail: OnServiceFailure =

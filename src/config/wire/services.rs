@@ -345,9 +345,9 @@ pub struct ServiceNodeReport {
     /// field is not serialized, so it is set only within the daemon.
     #[serde(skip)]
     pub has_failed_run: bool,
-    /// The service's `stop` time, if a planned stop on the node has just used it up. This field is
-    /// not serialized either.
-    #[serde(skip)]
+    /// The service's `stop` time, if a planned stop on the node has just used it up, so that the
+    /// service was stopped by force.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrun_stop_ms: Option<u64>,
     /// Whether the node is handing over, and the service was failing before. Not serialized.
     #[serde(skip)]
@@ -413,6 +413,13 @@ impl ServiceReport {
     /// Returns the state that the master itself has reported.
     pub fn on_master(&self) -> Option<&ServiceNodeReport> {
         self.on(self.node.as_deref()?)
+    }
+
+    /// Returns whether the master is stopping the service's steps, and has time left for that.
+    pub fn is_within_stop_time(&self) -> bool {
+        self.on_master().is_some_and(|it| {
+            it.state == Some(ServiceState::Stopping) && it.overrun_stop_ms.is_none()
+        })
     }
 
     /// Returns the name of the service's state, as shown to users.

@@ -266,7 +266,7 @@ pub fn service_samples(
 ) -> Vec<ServiceSample> {
     // In a handover, the services that have stopped wait for those that are still stopping. That
     // excuses no service which had failed before.
-    let is_in_time = services.iter().any(is_within_stop_time);
+    let is_in_time = services.iter().any(ServiceReport::is_within_stop_time);
 
     let mut samples = Vec::new();
     for service in services {
@@ -282,13 +282,6 @@ pub fn service_samples(
         samples.push(sample);
     }
     samples
-}
-
-/// Returns whether the master is stopping the steps of `service`, and has time left for that.
-fn is_within_stop_time(service: &ServiceReport) -> bool {
-    service
-        .on_master()
-        .is_some_and(|it| it.state == Some(ServiceState::Stopping) && it.overrun_stop_ms.is_none())
 }
 
 /// Describes a stop of `service` that has just used up its time, if that took long enough to be an

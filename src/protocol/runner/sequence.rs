@@ -202,6 +202,18 @@ impl Sequence {
         }
     }
 
+    /// Limits a planned stop that has begun to `stop_time`, counted from its beginning (R298).
+    pub(super) fn shorten_stop(&mut self, stop_time: Duration, now: Moment) {
+        let Some(old_end) = self.planned_end else { return };
+        let Some(saved) = self.stop_time.checked_sub(stop_time) else { return };
+
+        // A deadline in the past would leave no time for the forced stop.
+        let end = old_end.before(saved);
+        self.stop(end.latest(now));
+        self.planned_end = Some(end);
+        self.stop_time = stop_time;
+    }
+
     /// Returns the steps that must be in the runner's record on disk before the first step starts.
     pub(super) fn to_record(&self) -> impl Iterator<Item = &AppliedStep> + Clone {
         self.steps.iter().filter(|it| it.step.has_stop())

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::duration;
 use quorate_config::settings::paths::{Paths, ResolvedPath};
 use quorate_config::settings::service::{self, STOPPED_KEY};
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
@@ -23,7 +24,7 @@ use crate::edit::change::Change;
 use crate::takeover::{Takeover, WATCH_FOR};
 use crate::terminal::console::{Console, Outcome};
 
-/// How long a command waits for a service to stop or to start.
+/// How long a command waits for a service to stop or to start, not counting its `stop` time.
 const STATE_CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Parses `service stop` or `service start`.
@@ -140,9 +141,27 @@ fn await_state(
     console: &mut Console<'_>,
 ) -> Outcome {
     let began = Stopwatch::start();
+    let mut since_drain = Stopwatch::start();
+    let mut was_forced = false;
     loop {
         let service = fetch_report(socket, name)?;
         let is_new_state = old_since.is_none() || service.since != old_since;
+
+        // The master's runner limits the stop. `STOP_MAX` only guards against a stale report.
+        if service.is_within_stop_time() && !began.left_of(service::STOP_MAX).is_zero() {
+            since_drain = Stopwatch::start();
+        }
+        if is_new_state
+            && !was_forced
+            && let Some(allowed_ms) = service.on_master().and_then(|it| it.overrun_stop_ms)
+        {
+            was_forced = true;
+            let allowed = duration::show(Duration::from_millis(allowed_ms));
+            console.note(&format!(
+                "warning: {name} did not stop within {allowed}, and was stopped by force; raise \
+                 `stop`, or check that its program gets its signal"
+            ));
+        }
 
         if is_new_state && service.state == expected {
             if expected == ServiceState::Running {
@@ -156,7 +175,7 @@ fn await_state(
         if is_new_state && service.state == ServiceState::Failed {
             return Err(Failure::new(Exit::No, format!("{name} has failed{reason}")));
         }
-        if began.left_of(STATE_CHANGE_TIMEOUT).is_zero() {
+        if since_drain.left_of(STATE_CHANGE_TIMEOUT).is_zero() {
             let message = format!(
                 "{name} is still {}{reason}; see quorate service list",
                 service.state.word()

@@ -144,7 +144,7 @@ pub(super) const STOP: CommandSpec = CommandSpec {
     flags: &[DRY_RUN, WAIT],
     about: "The service runs on no node until `service start`. A stopped service does not\n\
             affect whether a node is eligible. cluster.yaml records the stop. The\n\
-            command waits up to two minutes until the master has stopped the service.",
+            command waits until the master has stopped the service, as long as `stop` allows.",
     exits: STOP_START_EXITS,
     access: Access::Remote,
     examples: "quorate service stop web",
@@ -175,8 +175,8 @@ pub(super) const START: CommandSpec = CommandSpec {
 pub(super) const RESTART: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     about: "The master stops the steps and starts them again. It keeps the addresses and\n\
-            mastership. Waits up to two minutes until the service is running, and fails if\n\
-            the service crashes within five seconds after that.",
+            mastership. Waits as long as `stop` allows, and up to two more minutes for the\n\
+            start. Fails if the service crashes within five seconds after that.",
     exits: &[REJECTED_OR_FAILED, UNREACHABLE, NO_ANSWER, DENIED],
     access: Access::Remote,
     examples: "quorate service restart web",

@@ -493,6 +493,9 @@ impl ServiceRun {
         }
         if let Some(sequence) = &mut self.sequence {
             sequence.adopt_stop_time(&new);
+            if old.as_ref().is_some_and(|old| new.stop < old.stop) {
+                sequence.shorten_stop(new.stop, round.now);
+            }
         }
         if let Some(old) = &old {
             self.cleanup.note_change(old, &new);
@@ -515,6 +518,7 @@ impl ServiceRun {
     pub(super) fn restart(&mut self, now: Moment) {
         self.master_failures = Failures::default();
         self.keeps_failing = false;
+        self.overrun = None;
         self.stop_in_order(now);
         // Set the state to `Stopping` at once, so that the restart shows as a change of state.
         // Otherwise the service might be running again by the next report, and its state would seem

@@ -1,14 +1,14 @@
 //! Tests of `command` steps that behave like queue workers: their variables and log, their planned
 //! exit, and their slow stop.
 
-use std::fs;
+use std::fs::{self, File};
 
 use quorate_config::wire::services::ServiceState;
 use rustix::process::Signal;
 
 use super::ServiceCluster;
 use crate::support::cluster::Cluster;
-use crate::support::command::make_executable;
+use crate::support::command::{Running, make_executable};
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 
@@ -179,7 +179,32 @@ fn a_child_that_got_no_signal_is_killed_at_the_deadline_and_that_is_an_event() {
         with_worker("sleep 1000 & echo $!; wait", "run: {WORKER, signal_to: first}\nstop: 1s");
     let child = output(&scene, 1);
 
-    scene.node(0).ask(&["service", "stop", "web"]).printed();
+    let stop = scene.node(0).ask(&["service", "stop", "web"]);
+    assert_eq!(stop.code, 0, "{}", stop.stderr);
+    assert!(stop.stderr.contains("was stopped by force"), "{}", stop.stderr);
     assert!(!fs::exists(format!("/proc/{}", child.trim())).unwrap());
     assert!(events(&scene).contains("service web did not stop within 1s"));
+}
+
+/// R298
+#[test]
+fn a_stopped_service_is_waiting_for_a_worker_until_a_lowered_stop_ends_that_worker() {
+    let mut scene = ServiceCluster::new();
+    let worker =
+        "run: {command: [/bin/sh, -c, 'trap \"\" TERM; : >STEP.deaf; exec sleep 1000']}\nstop: 1h";
+    (0..3).for_each(|index| scene.define(index, "worker", worker));
+    let master = scene.start("run: {command: [STEP, a, stay]}");
+    eventually("the worker ignores its signal", || scene.file("step.deaf").exists().then_some(()));
+
+    let next = (master + 1) % 3;
+    let node = scene.node(master);
+    let log = File::create(scene.file("transfer.log")).unwrap();
+    let _transfer = Running::start(&node.prefix, node.line(&["transfer", scene.name(next)]), log);
+    scene.until(next, "web waits", |web| web.waits_for == ["worker"]);
+    let list = scene.node(next).ask(&["service", "list"]).printed();
+    assert!(list.contains("it is waiting for worker to stop"), "{list}");
+
+    assert_eq!(node.ask(&["service", "set", "worker", "stop=1s"]).code, 0);
+    scene.until(next, "web runs again", |web| web.state == ServiceState::Running);
+    (0..3).for_each(|index| scene.kill_everything(index));
 }

@@ -386,3 +386,24 @@ fn only_a_stopped_service_that_has_waited_90_seconds_is_reported() {
         }
     }
 }
+
+/// R298
+#[test]
+fn a_lowered_stop_time_applies_to_a_stop_that_has_begun() {
+    for end in ENDS {
+        for (stop, remaining) in [(1, 0), (60, 25)] {
+            let mut scene = Scene::new(1, seconds(500), QUICK);
+            scene.edit_worker(|web| web.stop = seconds(600));
+            scene.begin(end);
+            scene.run_for(seconds(30));
+
+            scene.edit_worker(|web| web.stop = seconds(stop));
+            if remaining > 0 {
+                scene.run_for(seconds(remaining));
+                assert!(scene.host().steps.holds(Resource::Command), "{end:?}");
+            }
+            scene.run_for(seconds(10));
+            assert!(scene.has_moved(), "{end:?}, stop: {stop}s");
+        }
+    }
+}
