@@ -253,6 +253,10 @@ pub struct WantedService {
     /// The field is cleared once a master has the same version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tried_on: Option<String>,
+    /// The node that supplied this definition, or removed the service. A master of release 1.1
+    /// drops this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_on: Option<String>,
 }
 
 impl ServiceRecord {

@@ -34,7 +34,7 @@ use quorate_system::thread::lock;
 
 use super::child::RunnerChild;
 use super::order::merged;
-use super::{Services, older_nodes};
+use super::{Services, changes, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::logger::repeated;
 
@@ -58,11 +58,17 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
     let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
     let mut next_takeover_request = Deadline::now();
     let mut was_position_removed = false;
+    let mut known_digests =
+        cache.read(&services.driver.committed(), SERVICE_RECORD).wanted_digests();
 
     loop {
         let committed = services.driver.committed();
         let name = services.driver.name();
         let recorded = cache.read(&committed, SERVICE_RECORD);
+        for event in changes::events(&known_digests, recorded) {
+            services.driver.report_event(event);
+        }
+        known_digests = recorded.wanted_digests();
 
         // A service's `position` command measures how recent a node's data is. Tell the election
         // whether the service with that command has been removed.

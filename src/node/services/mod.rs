@@ -14,6 +14,7 @@ mod fitness;
 mod findings;
 mod evidence;
 mod comparison;
+mod changes;
 pub mod order;
 mod readings;
 mod missing;

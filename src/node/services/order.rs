@@ -31,6 +31,7 @@
 //! | `replaced` | the former wanted definitions, newest first |
 //! | `seen` | each voter's last valid definition, or `None` if it has no file after a removal |
 //! | `tried_on` | the voter that supplied the wanted definition, until the master has it too |
+//! | `changed_on` | the same voter, for as long as the definition is wanted |
 //!
 //! Three similar tests ask whether a node's report contains a service:
 //!
@@ -111,8 +112,14 @@ fn add_new_services(record: &mut ServiceRecord, new: &NodeServices, members: &Me
         let any_digest = files().map(|(_, digest)| digest).next();
         if let Some(digest) = digest_of(new, name).or(any_digest) {
             let seen = files().map(|(voter, it)| (disk_of(voter), Some(it.clone()))).collect();
-            let first =
-                WantedService { digest: Some(digest.clone()), seen, ..WantedService::default() };
+            let source = files().find(|(_, it)| *it == digest);
+            let changed_on = source.map(|(voter, _)| voter.id.to_string());
+            let first = WantedService {
+                digest: Some(digest.clone()),
+                seen,
+                changed_on,
+                ..WantedService::default()
+            };
             wanted.insert(name.clone(), first);
         }
     }
@@ -165,6 +172,7 @@ fn note_file(
     if becomes_wanted && digest != wanted.digest {
         replace(wanted, digest.clone());
         wanted.tried_on = Some(voter.id.to_string());
+        wanted.changed_on = Some(voter.id.to_string());
     }
     if is_master && digest == wanted.digest {
         wanted.tried_on = None;
@@ -208,6 +216,7 @@ fn note_last_deletions(
 /// digest to the history in `wanted.replaced`. A `digest` of `None` marks the service as removed.
 fn replace(wanted: &mut WantedService, digest: Option<String>) {
     wanted.tried_on = None;
+    wanted.changed_on = None;
     wanted.replaced.retain(|it| Some(it) != digest.as_ref());
     if let Some(previous) = std::mem::replace(&mut wanted.digest, digest) {
         wanted.replaced.insert(0, previous);

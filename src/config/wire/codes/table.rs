@@ -173,6 +173,9 @@ codes! {
             "A program that ran on the master under quorate run --restart does not run there now.",
             "Start its service on every node. If it was removed on purpose, run quorate \
              forget-programs on the master.";
+        ServiceChanged = "service-changed":
+            "A service was added, changed or removed, on the node that the message names.",
+            "Run quorate service pull on the other nodes.";
         ServiceStarted = "service-started":
             "A service runs on this node: it has its addresses, its steps are started, and its \
              checks pass.",

@@ -208,3 +208,17 @@ fn a_lag_limit_blocks_no_failover_after_the_service_with_the_position_is_removed
         web.state == ServiceState::Running && web.node.as_ref() != Some(&lost)
     });
 }
+
+#[test]
+fn every_node_records_on_which_node_a_definition_was_changed() {
+    let mut scene = ServiceCluster::new();
+    let follower = (scene.start("run: {command: [STEP, a, stay]}") + 1) % 3;
+    assert_eq!(ask(&scene, follower, "service set web stop=5s").code, 0);
+
+    let expected = format!("service web was changed on {}", scene.name(follower));
+    for index in 0..3 {
+        eventually("the node has the event", || {
+            ask(&scene, index, "events --json").printed().contains(&expected).then_some(())
+        });
+    }
+}
