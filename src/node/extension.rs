@@ -21,6 +21,7 @@ use quorate_config::wire::control::{Request, Response, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::http::{HttpRequest, HttpResponse};
 use quorate_config::wire::monitoring::ObstacleReport;
+use quorate_config::wire::programs::ClusterPrograms;
 use quorate_config::wire::prometheus::PrometheusText;
 use quorate_config::wire::services::ServiceReport;
 use quorate_protocol::durable::Byline;
@@ -126,8 +127,8 @@ pub trait Extension: Any + Debug + Send + Sync {
     /// only on voters.
     fn observe_cluster(&self, _: &StatusReport, _: &SelfReports) {}
 
-    /// Receives the states of all services whenever they change.
-    fn observe_services(&self, _: &[ServiceReport], _: &ClusterConfig) {}
+    /// Receives the states of all services and programs whenever they change.
+    fn observe_services(&self, _: &[ServiceReport], _: &ClusterPrograms, _: &ClusterConfig) {}
 
     /// Returns the routes that the extension serves on the HTTP listener with the given settings.
     fn routes(self: Arc<Self>, _: &HttpSettings) -> Option<Box<dyn HttpRoutes>> {

@@ -76,6 +76,7 @@ pub fn follower() -> StatusReport {
         unfenced: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),
+        failing_programs: Default::default(),
         services: Vec::new(),
         monitoring: None,
         core_age_ms: 3,

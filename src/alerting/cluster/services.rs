@@ -1,4 +1,5 @@
 //! Opens and ends incidents about services that run on no node, or that have failed on the master.
+//! A program of `quorate run --restart` counts as a service here (R301).
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
@@ -36,7 +37,7 @@ pub struct ServiceSample {
 
 impl ServiceSample {
     fn has_failed(&self) -> bool {
-        matches!(self.cause, OutageCause::Failure { .. })
+        matches!(self.cause, OutageCause::Failure { .. } | OutageCause::ProgramFailure { .. })
     }
 }
 
@@ -45,6 +46,8 @@ impl ServiceSample {
 pub enum OutageCause {
     /// The service has failed on the master.
     Failure { master: Name },
+    /// A program of `quorate run --restart` keeps failing.
+    ProgramFailure { advice: String },
     /// No node acts as master.
     NoMaster,
     /// The master does not have the service's definition file.
@@ -76,6 +79,9 @@ pub enum ServiceCondition {
     /// A long stop has just used up the service's `stop` time, as the text describes. This opens an
     /// incident at once (R298).
     Overrun(String),
+    /// A program keeps failing, and no other node has been tried yet. This opens no incident, but
+    /// the time counts as downtime if the program fails there too (R301).
+    Retrying,
     /// The service is down for the given reason.
     Down(String),
     /// The service is not running while the cluster is in maintenance. This state neither opens nor
@@ -104,7 +110,7 @@ impl TrackedService {
 
     /// Returns the updated state of this service after the sample `next`.
     pub(crate) fn followed_by(&self, next: ServiceSample, now: LocalTime) -> Self {
-        use ServiceCondition::{Down, Maintained, Stopped};
+        use ServiceCondition::{Down, Maintained, Retrying, Stopped};
 
         // Keep the sample that shows the original cause of an outage, and ignore samples that only
         // show its after-effects. If this node becomes master, its alert must name the original
@@ -120,7 +126,7 @@ impl TrackedService {
         // a row, are not joined in this way.
         let is_settled = self.is_steady(now) || matches!(next.condition, Maintained | Stopped);
         let mut first_failure = if is_settled { None } else { self.first_failure };
-        let has_failed = next.has_failed() && matches!(next.condition, Down(_));
+        let has_failed = next.has_failed() && matches!(next.condition, Down(_) | Retrying);
         if has_failed && keeps(MonitorRule::CrashLoop) {
             since = since.min(*first_failure.get_or_insert(now));
         }
@@ -144,7 +150,9 @@ impl TrackedService {
                 // After a service has failed, the master stops it and steps down. Samples taken
                 // meanwhile have the cause `Other`, but are only an after-effect of the failure.
                 OutageCause::Other | OutageCause::SlowHandover { .. } => self.sample.has_failed(),
-                OutageCause::Failure { .. } | OutageCause::MissingFile => false,
+                OutageCause::Failure { .. }
+                | OutageCause::ProgramFailure { .. }
+                | OutageCause::MissingFile => false,
             },
             _ => false,
         }
@@ -153,7 +161,8 @@ impl TrackedService {
     /// Returns whether the sample `next` continues the run, stop or absence that began at `since`.
     fn is_same_period(&self, next: &ServiceSample) -> bool {
         use ServiceCondition::{
-            Down, Draining, Maintained, Overrun, Running, Starting, Stopped, Stopping, Waiting,
+            Down, Draining, Maintained, Overrun, Retrying, Running, Starting, Stopped, Stopping,
+            Waiting,
         };
 
         match self.sample.condition {
@@ -167,7 +176,7 @@ impl TrackedService {
             // An absence continues through any attempts to start the service.
             Starting | Down(_) => matches!(next.condition, Starting | Down(_) | Stopping),
             // No incident is opened in these conditions, so their duration is not tracked.
-            Maintained | Stopped => false,
+            Retrying | Maintained | Stopped => false,
         }
     }
 
@@ -241,6 +250,7 @@ fn open_if_due(
         ServiceCondition::Running
         | ServiceCondition::Draining
         | ServiceCondition::Waiting
+        | ServiceCondition::Retrying
         | ServiceCondition::Maintained
         | ServiceCondition::Stopped => return,
     };
@@ -278,7 +288,9 @@ fn open_if_due(
     let reason = obstacle.map_or(reason.to_owned(), |own| format!("{reason}; {}", own.reason));
     let advice = if let Some(own) = obstacle {
         own.advice.clone()
-    } else if matches!(service.condition, ServiceCondition::Down(_)) {
+    } else if matches!(service.condition, ServiceCondition::Down(_))
+        || matches!(service.cause, OutageCause::ProgramFailure { .. })
+    {
         advice_for_outage(service, roster)
     } else if matches!(service.condition, ServiceCondition::Overrun(_)) {
         format!("if it needs more time, run quorate service set {} stop=TIME", service.name)
@@ -299,7 +311,9 @@ fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {
 }
 
 fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
-    if let OutageCause::SlowHandover { advice } = &service.cause {
+    if let OutageCause::SlowHandover { advice } | OutageCause::ProgramFailure { advice } =
+        &service.cause
+    {
         return advice.clone();
     }
 

@@ -7,7 +7,7 @@
 //! | condition | file |
 //! |---|---|
 //! | every voter can vote, and its entry in cluster.yaml is correct | `voters`, `links` |
-//! | there is a master, and its hooks, programs and services are up | `mastership`, `services` |
+//! | there is a master, and its hooks, programs and services are up | `mastership`, `programs`, `services` |
 //! | the cluster would survive the loss of any one machine | `redundancy` |
 //! | an alert would reach a contact | `alerts` |
 //!
@@ -25,6 +25,7 @@ mod impact;
 mod links;
 mod mastership;
 pub mod older;
+mod programs;
 mod redundancy;
 mod services;
 mod summary;
@@ -43,6 +44,7 @@ use crate::wire::monitoring::ObstacleReport;
 
 pub use causes::Causes;
 pub use impact::Impact;
+pub use programs::GAVE_UP;
 pub use services::{
     advice_for_wait, awaits_pull, blocks_takeover, is_about_obstacle, is_about_probe,
 };
@@ -72,6 +74,7 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
 
     // The order matters, because a check can name a finding as a cause only if an earlier check has
     // already added that finding.
+    assessment.check_programs();
     assessment.collect_self_reports();
     assessment.check_addresses();
     assessment.check_links();
@@ -204,6 +207,7 @@ impl<'a> Assessment<'a> {
         }
 
         let cause = self.found.iter().find(|it| Some(&it.id) == finding.cause.as_ref());
+        let cause = cause.or_else(|| self.failing_program_behind(&finding));
         if cause.is_some_and(|it| it.effect == Effect::Expected) {
             finding.effect = Effect::Expected;
             finding.weight = Weight::Notice;

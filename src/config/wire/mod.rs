@@ -26,6 +26,7 @@ pub mod history;
 pub mod jobs;
 pub mod markers;
 pub mod run_session;
+pub mod programs;
 pub mod services;
 pub mod service_failure;
 pub mod http;

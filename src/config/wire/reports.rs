@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codes::Code;
 use crate::wire::findings::Finding;
 use crate::wire::monitoring::{MonitoringReport, ObstacleReport};
+use crate::wire::programs::FailingPrograms;
 use crate::wire::services::ServiceReport;
 use crate::wire::words::{
     Dialing, EditVerdict, EventLevel, HandoverOutcome, Health, RotationState, SummaryLevel, Word,
@@ -189,6 +190,9 @@ pub struct StatusReport {
     /// missing there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_programs: Vec<String>,
+    /// Programs of `quorate run --restart` that kept failing and have not worked since, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing_programs: FailingPrograms,
     /// The services of all nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceReport>,

@@ -22,7 +22,8 @@
 //! SIGCONT, in case it is suspended. A second later, the daemon kills it with all its descendants.
 //!
 //! The program sends `kept` whenever it has started a supervisor process. The supervisor kills the
-//! descendants if the program itself dies.
+//! descendants if the program itself dies. `quorate run --restart` repeats `kept` to report the
+//! `health` of its program.
 
 use quorate_protocol::types::Moment;
 use serde::{Deserialize, Serialize};
@@ -112,4 +113,21 @@ pub struct KeptRun {
     /// added stay on the machine for some time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_service_runner: bool,
+    /// Whether the `restarted` program works. Release 1.1 does not send this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<ProgramHealth>,
+}
+
+/// What `quorate run --restart` knows about its program.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProgramHealth {
+    /// The program has just been started.
+    Starting,
+    /// The program has run for long enough, or has exited successfully.
+    Working,
+    /// The program has failed several times in a row, the last time for this reason.
+    Failing(String),
+    /// The same, and the client is pausing after its request that another node take over.
+    GivenUp(String),
 }

@@ -13,6 +13,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{Request, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::monitoring::ObstacleReport;
+use quorate_config::wire::programs::ClusterPrograms;
 use quorate_config::wire::services::ServiceReport;
 use quorate_node::control::Control;
 use quorate_node::extension::{Extension, ExtensionCall, ExtensionSpec, HttpRoutes};
@@ -118,8 +119,15 @@ impl Extension for Monitor {
         roster.is_in_maintenance = status.has_maintenance();
     }
 
-    fn observe_services(&self, services: &[ServiceReport], config: &ClusterConfig) {
-        let samples = samples::service_samples(services, config.maintenance.as_ref());
+    fn observe_services(
+        &self,
+        services: &[ServiceReport],
+        programs: &ClusterPrograms,
+        config: &ClusterConfig,
+    ) {
+        let maintenance = config.maintenance.as_ref();
+        let mut samples = samples::service_samples(services, maintenance);
+        samples.extend(samples::program_samples(programs, services, maintenance));
         let now = self.now().local;
         self.watch.roster().observe_services(samples, now);
     }

@@ -13,6 +13,7 @@
 //! | `is_about_obstacle` | reports an obstacle that a service runner has found |
 //! | `is_about_probe` | is about a service's probe whose failure neither stops nor moves the service |
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_alerting::cluster::blackout::Downtime;
@@ -23,12 +24,13 @@ use quorate_alerting::cluster::services::{
 };
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
-    Causes, SelfReports, advice_for_wait, awaits_pull, is_about_obstacle, is_about_probe,
+    Causes, GAVE_UP, SelfReports, advice_for_wait, awaits_pull, is_about_obstacle, is_about_probe,
 };
 use quorate_config::settings::duration;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
+use quorate_config::wire::programs::{ClusterPrograms, ProgramState};
 use quorate_config::wire::services::{Endurance, ServiceProblem, ServiceReport, ServiceState};
 use quorate_protocol::membership::Override;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
@@ -92,6 +94,14 @@ fn unsettled_samples(status: &StatusReport) -> Vec<FindingSample> {
                 format!("service {} kept exiting, and has not run for a minute yet", service.name);
             samples.push(unsettled_sample(&id, None, &text));
         }
+    }
+
+    // A node that is master again forgets that it gave up, even if its program fails again (R301).
+    if !status.failing_programs.is_empty() {
+        let node = &status.node;
+        let id = format!("{}/{GAVE_UP} on {node}", Code::HeldBack);
+        let text = format!("{node} gave up mastership, and a program still fails");
+        samples.push(unsettled_sample(&id, Some(node), &text));
     }
     samples
 }
@@ -219,7 +229,13 @@ fn is_on_trial(status: &StatusReport, finding: &Finding) -> bool {
 /// generic `Subject::Finding` incident is opened for these. Each either has a dedicated kind of
 /// incident, or would itself prevent the delivery of the alert.
 fn has_own_incident(finding: &Finding) -> bool {
-    let codes = [Code::ServiceDown, Code::NoQuorum, Code::ContactBroken, Code::ContactUnreachable];
+    let codes = [
+        Code::ServiceDown,
+        Code::ProgramDown,
+        Code::NoQuorum,
+        Code::ContactBroken,
+        Code::ContactUnreachable,
+    ];
     codes.iter().any(|code| finding.is(*code))
 }
 
@@ -338,4 +354,36 @@ fn outage_cause(service: &ServiceReport) -> OutageCause {
         None if is_missing => OutageCause::MissingFile,
         None => OutageCause::NoMaster,
     }
+}
+
+/// Returns a sample for each program of `quorate run --restart`, so that a program which keeps
+/// failing has an incident like that of a service (R301). A missing program has a finding instead.
+pub fn program_samples(
+    programs: &ClusterPrograms,
+    services: &[ServiceReport],
+    maintenance: Option<&Override>,
+) -> Vec<ServiceSample> {
+    let mut samples = Vec::new();
+    for name in BTreeSet::from_iter(programs.usual.iter().chain(programs.failing.keys())) {
+        let failing = programs.failing.get(name);
+        let condition = match failing {
+            _ if maintenance.is_some_and(|it| it.stops) => ServiceCondition::Stopped,
+            None => ServiceCondition::Running,
+            Some(_) if maintenance.is_some() => ServiceCondition::Maintained,
+            Some(program) => match program.state {
+                ProgramState::Retrying => ServiceCondition::Retrying,
+                ProgramState::Starting => ServiceCondition::Starting,
+                ProgramState::Down => ServiceCondition::Down(program.description()),
+            },
+        };
+        let cause = match failing {
+            Some(program) => OutageCause::ProgramFailure { advice: program.advice() },
+            None => OutageCause::Other,
+        };
+
+        let is_name_taken = services.iter().any(|service| service.name == *name);
+        let name = if is_name_taken { format!("{name}.run") } else { name.clone() };
+        samples.push(ServiceSample { name: name.into(), condition, cause });
+    }
+    samples
 }

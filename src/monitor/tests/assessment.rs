@@ -19,6 +19,7 @@ use quorate_config::wire::control::{
 use quorate_config::wire::findings::{Effect, Finding, SelfReport};
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport};
+use quorate_config::wire::programs::{FailingProgram, ProgramState};
 use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{
     Endurance, LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
@@ -1060,4 +1061,25 @@ fn a_runner_that_stops_in_order_is_believed_and_one_that_hangs_is_not() {
         let summary = scene.assessed().summary.unwrap().text;
         assert!(summary.starts_with(impact), "{summary}");
     }
+}
+
+/// R301
+#[test]
+fn a_failing_program_covers_the_nodes_that_gave_it_up_but_no_other_missing_program() {
+    let gave_up = Finding::risk(Code::HeldBack, "", "").about(assessment::GAVE_UP).on("charlie");
+    let mut scene = Scene::changed(|it| it.report("charlie").findings = vec![gave_up]);
+    let causes = |scene: &mut Scene| -> Vec<String> {
+        let findings = sample(&scene.assessed(), &scene.reports).findings;
+        findings.iter().filter(|it| it.is_cause).map(|it| it.subject.to_string()).collect()
+    };
+    assert_eq!(causes(&mut scene), ["finding held-back/gave-up on charlie"]);
+
+    let worker =
+        FailingProgram { state: ProgramState::Down, node: "alpha".into(), reason: String::new() };
+    scene.status.failing_programs.insert("worker".into(), worker);
+    scene.status.missing_programs.push("worker".into());
+    assert!(causes(&mut scene).is_empty());
+
+    scene.status.missing_programs.push("mailer".into());
+    assert_eq!(causes(&mut scene), ["finding program-not-running on alpha"]);
 }

@@ -429,7 +429,7 @@ fn findings_of_past_terms(protocol_status: &Status, hook_findings: &[Finding]) -
         let message =
             format!("{node} gave up mastership, because a hook or a program kept failing");
         let advice = format!("repair that, then try it with quorate transfer {node}");
-        Finding::risk(Code::HeldBack, message, advice).about("gave-up")
+        Finding::risk(Code::HeldBack, message, advice).about(assessment::GAVE_UP)
     });
 
     let called_off = has_failed_to_undo.then(|| {

@@ -70,10 +70,7 @@ pub struct StatusInputs {
 pub fn status(view: &View, inputs: StatusInputs) -> StatusReport {
     let View { status, committed, accepted, .. } = view;
     let FormerMasters { unfenced, not_undone, awaited } = FormerMasters::of(view);
-    let missing_programs = match &status.master {
-        Some(master) => usual_programs::missing(committed, master.term),
-        None => Vec::new(),
-    };
+    let programs = usual_programs::recorded(view);
 
     // This node can vote if its disk can store the vote, and the election code reports it as ready.
     // A node that is stopping, for example, is not ready.
@@ -148,7 +145,8 @@ pub fn status(view: &View, inputs: StatusInputs) -> StatusReport {
         forced: inputs.forced,
         unfenced,
         uncontained: inputs.uncontained,
-        missing_programs,
+        missing_programs: programs.missing,
+        failing_programs: programs.failing,
         services: inputs.services,
         monitoring: None,
         pid: std::process::id(),

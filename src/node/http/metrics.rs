@@ -10,6 +10,7 @@ use quorate_config::settings::hooks::HookName;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{PeerReport, StatusReport};
 use quorate_config::wire::findings::Effect;
+use quorate_config::wire::programs::ProgramState;
 use quorate_config::wire::prometheus::Kind::{Counter, Gauge};
 use quorate_config::wire::prometheus::{Kind, PrometheusText, bool_value, seconds};
 use quorate_config::wire::services::{ServiceReport, ServiceState};
@@ -209,7 +210,11 @@ impl Measured<'_> {
         let observers = count(members.all().filter(|member| !member.votes()).count());
         text.one("quorate_observers", Gauge, "Observers in cluster.yaml.", &observers);
 
-        let missing = count(report.missing_programs.len());
+        let failing = report.failing_programs.iter();
+        let down = failing.filter(|(name, it)| {
+            it.state == ProgramState::Down && !report.missing_programs.contains(name)
+        });
+        let missing = count(report.missing_programs.len() + down.count());
         let help = "Programs of quorate run --restart that the master lacks.";
         text.one("quorate_programs_missing", Gauge, help, &missing);
 

@@ -37,6 +37,7 @@ use super::order::merged;
 use super::{Services, changes, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::logger::repeated;
+use crate::workload::usual_programs;
 
 /// The delay before a change of this node's services is written to the replicated record. Services
 /// often change their state during a handover, and an immediate commit would slow that handover
@@ -109,9 +110,12 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
 
         // Pass the status of the services to the extensions, such as monitoring.
         let has_services = !expected.nodes.is_empty() || !own.services.is_empty();
-        let status =
-            if has_services { services.report(&services.driver.view()) } else { Vec::new() };
-        services.extensions.iter().for_each(|it| it.observe_services(&status, &committed.config));
+        let view = services.driver.view();
+        let status = if has_services { services.report(&view) } else { Vec::new() };
+        let programs = usual_programs::recorded(&view);
+        for extension in services.extensions.iter() {
+            extension.observe_services(&status, &programs, &committed.config);
+        }
 
         reporter.send_if_due(services, &comparison);
 

@@ -32,7 +32,7 @@ use log::Level;
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::jobs::JobStep;
-use quorate_config::wire::run_session::{GrantReport, KeptRun, SpanReport};
+use quorate_config::wire::run_session::{GrantReport, KeptRun, ProgramHealth, SpanReport};
 use quorate_protocol::types::{Moment, Term};
 use quorate_system::pidfd::PidFd;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
@@ -49,6 +49,7 @@ use crate::workload::process_search;
 use crate::workload::reaper::TrackedRun;
 use crate::workload::run_record::{ClientId, RecordedRun};
 use crate::workload::survivors::Survivors;
+use crate::workload::usual_programs::RestartedProgram;
 
 /// The warning that is logged when a client may start its program although this daemon cannot see
 /// the client's processes.
@@ -457,7 +458,13 @@ impl MasterSession {
         // Add the program's name to this client's entry in the list of connected `quorate run`
         // programs. Every client gets an entry when it connects. If this one turns out to be the
         // service runner, it does not belong in the list, so remove the entry.
-        self.survivors.programs().set(self.id, run.restarted.as_deref());
+        let program = run.restarted.clone().map(|name| RestartedProgram {
+            name,
+            // A client of release 1.1 would never report a recovery.
+            health: run.health.clone().unwrap_or(ProgramHealth::Working),
+            term: self.acts_in,
+        });
+        self.survivors.programs().set(self.id, program);
         self.is_service_runner = run.is_service_runner;
         if run.is_service_runner {
             self.survivors.programs().remove(self.id);
@@ -466,7 +473,11 @@ impl MasterSession {
         // Look for the client's supervisor process. Skip that for a service runner that has nothing
         // to run, and therefore no supervisors. Such a runner reports no `grace` period.
         let has_processes = !run.is_service_runner || grace.is_some();
-        if has_processes && let Some(tracked_run) = &mut self.tracked_run {
+        let is_start = matches!(run.health, None | Some(ProgramHealth::Starting));
+        if has_processes
+            && is_start
+            && let Some(tracked_run) = &mut self.tracked_run
+        {
             tracked_run.find_supervisor();
         }
 

@@ -4,6 +4,7 @@
 pub(crate) mod backup_session;
 pub mod connection;
 pub(crate) mod crashed_master;
+pub(crate) mod failing_programs;
 pub mod hardware_watchdog;
 pub(crate) mod jobs;
 pub mod leftovers;

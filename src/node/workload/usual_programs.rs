@@ -4,6 +4,8 @@
 //! The master stores the names of the programs that it runs in the replicated state. These are the
 //! *usual* programs. Any master that later runs fewer programs reports the missing ones. A
 //! different name alone does not count as missing, because the names may differ between nodes.
+//!
+//! The same record lists the programs that keep failing: see `failing_programs`.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -13,6 +15,8 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use quorate_config::settings::names;
 use quorate_config::wire::attachment;
 use quorate_config::wire::codes::Code;
+use quorate_config::wire::programs::{ClusterPrograms, ProgramState};
+use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
@@ -20,9 +24,10 @@ use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 use serde::{Deserialize, Serialize};
 
-use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
+use crate::core::driver::{CachedRecord, Driver, RecordUpdateError, View};
 use crate::core::lease_holders::HolderId;
 use crate::events::DaemonEvent;
+use crate::workload::failing_programs::{FailureRecord, MasterPrograms};
 
 /// The name of the replicated record.
 const RECORD: &str = "programs";
@@ -42,6 +47,8 @@ struct ProgramRecord {
     /// The current master's term, and the programs from `usual` that this master does not run.
     /// `None` if no program is missing.
     missing: Option<(u64, Vec<String>)>,
+    #[serde(skip_serializing_if = "FailureRecord::is_empty")]
+    failures: FailureRecord,
 }
 
 impl ProgramRecord {
@@ -58,13 +65,22 @@ impl ProgramRecord {
     }
 }
 
+/// The program of a connected `quorate run --restart`.
+#[derive(Debug)]
+pub(crate) struct RestartedProgram {
+    pub(crate) name: String,
+    pub(crate) health: ProgramHealth,
+    /// The term in which the client has reported `health`.
+    pub(crate) term: Option<Term>,
+}
+
 /// The `quorate run` clients that are connected to this daemon.
 #[derive(Debug)]
 pub(crate) struct ConnectedPrograms {
-    /// The connected clients, each with the name of its program if it uses `--restart`. The name is
+    /// The connected clients, each with its program if it uses `--restart`. The program is
     /// `None` for a job that runs once, for a client from a quorate release before 0.7, and for any
     /// client until its `Kept` message has arrived.
-    clients: Mutex<BTreeMap<HolderId, Option<String>>>,
+    clients: Mutex<BTreeMap<HolderId, Option<RestartedProgram>>>,
     change_sender: Sender<()>,
     changes: Receiver<()>,
 }
@@ -77,12 +93,12 @@ impl Default for ConnectedPrograms {
 }
 
 impl ConnectedPrograms {
-    /// Adds the client `holder`, or sets its program name. Control characters are removed from the
-    /// name.
-    pub(crate) fn set(&self, holder: HolderId, name: Option<&str>) {
-        let printable =
-            |name: &str| name.chars().filter(|it| !it.is_control()).take(NAME_CHARS_MAX).collect();
-        lock(&self.clients).insert(holder, name.map(printable));
+    /// Adds the client `holder`, or sets its program. Control characters are removed from the name.
+    pub(crate) fn set(&self, holder: HolderId, mut program: Option<RestartedProgram>) {
+        if let Some(RestartedProgram { name, .. }) = &mut program {
+            *name = name.chars().filter(|it| !it.is_control()).take(NAME_CHARS_MAX).collect();
+        }
+        lock(&self.clients).insert(holder, program);
         // If the channel is full, a wake-up is already pending, and will cover this change too.
         self.change_sender.try_send(()).ok();
     }
@@ -101,28 +117,52 @@ impl ConnectedPrograms {
     /// name.
     fn read(&self) -> (Vec<String>, usize) {
         let clients = lock(&self.clients);
-        let mut names: Vec<String> = clients.values().flatten().cloned().collect();
+        let mut names: Vec<String> = clients.values().flatten().map(|it| it.name.clone()).collect();
         names.sort();
         (names, clients.len())
+    }
+
+    /// Returns the name and health of each program. A report from before `term` proves nothing.
+    fn health_in(&self, term: Term) -> Vec<(String, ProgramHealth)> {
+        let named_health = |program: &RestartedProgram| {
+            let is_current = program.term == Some(term);
+            let health = if is_current { program.health.clone() } else { ProgramHealth::Starting };
+            (program.name.clone(), health)
+        };
+        lock(&self.clients).values().flatten().map(named_health).collect()
     }
 
     /// Makes the programs that currently run on this master the new list of programs that a master
     /// is expected to run. Does nothing if no such list has been recorded yet.
     pub(crate) fn reset_expected(&self, driver: &Driver) -> Result<(), RecordUpdateError> {
         let (usual, _) = self.read();
-        let record = ProgramRecord { usual, missing: None };
-        driver.update_record(RECORD, |old: Option<ProgramRecord>| old.map(|_| record.clone()))
+        driver.update_record(RECORD, |old: Option<ProgramRecord>| {
+            Some(ProgramRecord { usual: usual.clone(), missing: None, ..old? })
+        })
     }
 }
 
-/// Returns the programs that the master of `term` has recorded as missing.
-pub(crate) fn missing(document: &Document, term: Term) -> Vec<String> {
+/// Returns the recorded programs, and their problems on the current master.
+pub(crate) fn recorded(view: &View) -> ClusterPrograms {
     // Ignore a record that cannot be parsed. The master reports and replaces it.
-    let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
-    match record.and_then(|record| record.missing) {
-        Some((recorded_term, names)) if recorded_term == term.0 => names,
+    let record = attachment::named(&view.committed, RECORD).ok().flatten();
+    let ProgramRecord { usual, missing, failures } = record.unwrap_or_default();
+    let term = view.status.master.as_ref().map(|master| master.term.0);
+    let missing = match missing {
+        Some((recorded_term, names)) if Some(recorded_term) == term => names,
         Some(_) | None => Vec::new(),
+    };
+
+    // A master of release 1.1 leaves the failures of earlier terms in the record for good.
+    let mut failing = failures.programs;
+    if term.is_some_and(|term| term != failures.term) {
+        failing.clear();
     }
+    // Without its `quorate run`, a program gets no further try.
+    for (_, program) in failing.iter_mut().filter(|(name, _)| missing.contains(name)) {
+        program.state = ProgramState::Down;
+    }
+    ClusterPrograms { usual, missing, failing }
 }
 
 /// Returns the programs that a master usually runs, but that are not connected to this node. They
@@ -165,7 +205,15 @@ impl ProgramWatch {
     ) -> Duration {
         let Some(term) = driver.acting().term_at(clock::now()) else { return Duration::MAX };
         let old = self.record.read(document, RECORD).clone();
-        let new = self.next(&old, term, connected);
+        let mut new = self.next(&old, term, connected);
+        let health = connected.health_in(term);
+        let names: Vec<_> = health.iter().map(|(name, _)| name.clone()).collect();
+        new.failures = old.failures.next(&MasterPrograms {
+            node: driver.name().as_str(),
+            term,
+            connected: &health,
+            absent: &new.missing_from(&names),
+        });
 
         if new == old {
             return self.time_until_report(&old, term);
@@ -179,7 +227,9 @@ impl ProgramWatch {
             };
             match driver.update_record(RECORD, replace_old) {
                 Ok(()) => {
-                    if let Some((_, names)) = &new.missing {
+                    if let Some((_, names)) = &new.missing
+                        && new.missing != old.missing
+                    {
                         report(driver, names);
                     }
                 }
@@ -220,7 +270,7 @@ impl ProgramWatch {
         // At least as many programs as usual are connected and have reported their names. Store
         // these names as the new list of usual programs.
         if names.len() >= old.usual.len() {
-            return ProgramRecord { usual: names, missing: None };
+            return ProgramRecord { usual: names, missing: None, ..old.clone() };
         }
 
         // Enough clients are connected, but some of them have reported no program name. Such a
@@ -238,10 +288,7 @@ impl ProgramWatch {
             return old.clone();
         }
 
-        ProgramRecord {
-            usual: old.usual.clone(),
-            missing: Some((term.0, old.missing_from(&names))),
-        }
+        ProgramRecord { missing: Some((term.0, old.missing_from(&names))), ..old.clone() }
     }
 }
 

@@ -222,6 +222,15 @@ fn run_warns_about_a_program_that_goes_into_the_background() {
     eventually("quorate run logs the repeated failure", || {
         whole_lines(&path).unwrap().contains("CMD keeps failing").then_some(())
     });
+
+    // No other node can take over, so the program is down (R301).
+    let status = eventually("the program is down", || {
+        let json = fixture.cluster.nodes[0].ask(&["status", "--json"]).stdout;
+        let status: serde_json::Value = serde_json::from_str(&json).ok()?;
+        (status["failing_programs"]["sh"]["state"] == "down").then_some(status)
+    });
+    assert_eq!(status["summary"]["headline"], "sh is DOWN on all nodes");
+    assert!(status["missing_programs"].is_null(), "{status}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ use std::time::Duration;
 use log::Level;
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::run_session::{KeptRun, SpanReport};
+use quorate_config::wire::run_session::{KeptRun, ProgramHealth, SpanReport};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
@@ -44,7 +44,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
 use crate::client::Client;
 use crate::commands::run::events::{self, EventSource, RunEvent};
-use crate::commands::run::restarts::{RestartDecision, Restarts};
+use crate::commands::run::restarts::{QUICK, RestartDecision, Restarts};
 use crate::commands::run::{Ending, print, report_error};
 
 /// How long to keep trying to start the program if the machine is so overloaded that each attempt
@@ -72,14 +72,28 @@ enum CommandEnd {
     Failed(String),
 }
 
+impl CommandEnd {
+    /// Returns why this end is a failure of the program, if it is one.
+    fn failure(&self) -> Option<String> {
+        match self {
+            Self::Exited { code: 0, leaves: false } => None,
+            Self::Exited { code: 0, leaves: true } => Some("it went into the background".into()),
+            Self::Exited { code, .. } => Some(format!("it exited with code {code}")),
+            Self::Late | Self::NotBegun => Some("the node was too busy to run it".into()),
+            Self::Failed(message) => Some(message.clone()),
+        }
+    }
+}
+
 /// The result of `MasterRun::run`, which tells the caller how to continue.
 pub(super) enum Outcome {
     /// `quorate run` exits with this code.
     Over(u8),
     /// Mastership was lost, and `quorate run` waits to regain it (`--restart`).
     Again,
-    /// The program keeps failing on this node. The connection to the daemon has been closed.
-    KeepsFailing,
+    /// The program keeps failing on this node, the last time for this reason. The connection to the
+    /// daemon has been closed.
+    KeepsFailing(String),
 }
 
 /// Runs the user's program during one period in which this node is master.
@@ -133,6 +147,11 @@ impl<'a> MasterRun<'a> {
         ending: Ending,
         restarts: &mut Restarts,
     ) -> Outcome {
+        if let Some((left, failure)) = restarts.rest(quorate_supervisor::now()) {
+            self.report_kept(client, Some(ProgramHealth::GivenUp(failure.to_owned())));
+            self.pause(client, left);
+        }
+
         // When the current series of failed attempts to start the program began.
         let mut tried_since = None;
         let code = loop {
@@ -153,22 +172,27 @@ impl<'a> MasterRun<'a> {
                 tried_since = None;
             }
 
-            // A program that leaves processes behind counts as failed, even with the exit code 0.
-            let has_failed = !matches!(end, CommandEnd::Exited { code: 0, leaves: false });
+            let failure = end.failure();
             let code = self.report_end(end);
             if ending == Ending::Leave || self.exit_signal.is_some() {
                 break code;
             }
 
-            match restarts.record_exit(quorate_supervisor::now().waited_since(started), has_failed)
-            {
-                RestartDecision::Pause(pause) => self.pause(client, pause),
+            let lived = quorate_supervisor::now().waited_since(started);
+            match restarts.record_exit(lived, failure.is_some()) {
+                RestartDecision::Pause(pause) => {
+                    if failure.is_none() || restarts.keeps_failing() {
+                        let health = failure.map_or(ProgramHealth::Working, ProgramHealth::Failing);
+                        self.report_kept(client, Some(health));
+                    }
+                    self.pause(client, pause);
+                }
                 RestartDecision::GiveAway => {
                     // Close the connection, so that the daemon cannot grant another run of the
                     // program.
                     self.report_gone(client);
                     *client = None;
-                    return Outcome::KeepsFailing;
+                    return Outcome::KeepsFailing(failure.unwrap_or_default());
                 }
             }
 
@@ -256,15 +280,27 @@ impl<'a> MasterRun<'a> {
             }
         };
 
-        // Tell the daemon that the program runs under a supervisor. A program with `--restart` is
-        // meant to run on the master at all times. Send its name too, so that the cluster can warn
-        // if some master does not run it.
+        let is_restarted = ending == Ending::Restart;
+        self.report_kept(client, is_restarted.then_some(ProgramHealth::Starting));
+
+        let works_at = is_restarted.then(|| quorate_supervisor::now().after(QUICK));
+        let end = self.watch(&mut supervisor, client, works_at);
+        let leftovers = supervisor.leftovers();
+        drop(supervisor);
+        self.kill_leftovers(client, &leftovers);
+        end
+    }
+
+    /// Describes the program to the daemon. Only a program with `--restart` has a `health`. It is
+    /// meant to run on the master at all times, so the cluster needs its name to warn if it does not.
+    fn report_kept(&self, client: &mut Option<Client>, health: Option<ProgramHealth>) {
         let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
-        let restarted = if ending == Ending::Restart { name } else { None };
+        let restarted = if health.is_some() { name } else { None };
         let kept = Request::Kept(KeptRun {
             restarted: restarted.map(|name| name.display().to_string()),
             grace_ms: self.run_spec.grace.map(milliseconds),
             is_service_runner: false,
+            health,
         });
 
         // A send error is only logged. The event loop notices the closed connection when it next
@@ -272,12 +308,6 @@ impl<'a> MasterRun<'a> {
         if let Some(error) = client.as_mut().and_then(|client| client.send(&kept).err()) {
             log::debug!("{error}");
         }
-
-        let end = self.watch(&mut supervisor, client);
-        let leftovers = supervisor.leftovers();
-        drop(supervisor);
-        self.kill_leftovers(client, &leftovers);
-        end
     }
 
     /// Makes sure that the program is not started after its lease deadline. If that deadline has
@@ -303,11 +333,13 @@ impl<'a> MasterRun<'a> {
             .begin(&self.run_spec, &self.span)
     }
 
-    /// Handles events until the supervisor has exited, and returns how the program ended.
+    /// Handles events until the supervisor has exited, and returns how the program ended. A program
+    /// that still runs at `works_at` is reported as working.
     fn watch(
         &mut self,
         supervisor: &mut RunSupervisorHandle,
         client: &mut Option<Client>,
+        mut works_at: Option<Moment>,
     ) -> CommandEnd {
         // `end` records why the run ended. The supervisor may report first that it is stopping the
         // program (`Ending`), and then that the program has exited (`Ended`). The first report is
@@ -316,6 +348,12 @@ impl<'a> MasterRun<'a> {
         let mut is_supervisor_killed = false;
 
         loop {
+            // This needs no timer, because each renewal of the lease is an event.
+            let has_lasted = works_at.take_if(|at| quorate_supervisor::now().may_have_reached(*at));
+            if has_lasted.is_some() && end.is_none() {
+                self.report_kept(client, Some(ProgramHealth::Working));
+            }
+
             // Kill a supervisor that is still running after the program's kill deadline.
             if !is_supervisor_killed
                 && quorate_supervisor::now().may_have_reached(supervisor.given_up_at())

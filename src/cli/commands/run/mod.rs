@@ -274,14 +274,17 @@ impl<'a> RunClient<'a> {
             match mastership.run(&mut client, self.options.ending, &mut self.restarts) {
                 Outcome::Over(code) => return Next::Exit(code),
                 Outcome::Again => prestarted.begin(),
-                Outcome::KeepsFailing => return self.give_away(),
+                Outcome::KeepsFailing(failure) => {
+                    self.give_away(failure);
+                    return Next::Reconnect;
+                }
             }
         }
     }
 
     /// Handles a program that keeps failing on this node: gives up mastership so that another node
-    /// can try, and pauses before reconnecting. The program is not running at this point.
-    fn give_away(&mut self) -> Next {
+    /// can try, and delays the next start. The program is not running at this point.
+    fn give_away(&mut self, failure: String) {
         let role = self.options.role;
         let hold_off = self.restarts.record_give_away();
         if role == RunWhile::Master {
@@ -295,10 +298,8 @@ impl<'a> RunClient<'a> {
             print(Level::Warn, &format!("CMD keeps failing: {action}"));
         }
 
-        match self.pause(RESTARTS.max, None) {
-            Ok(()) => Next::Reconnect,
-            Err(code) => Next::Exit(code),
-        }
+        // The client spends this pause connected, or the cluster would report it as missing.
+        self.restarts.begin_rest(failure, quorate_supervisor::now());
     }
 
     /// Asks the daemon to give up mastership, and to avoid regaining it for `hold_off`.

@@ -3,13 +3,17 @@
 
 use core::time::Duration;
 
-use quorate_protocol::backoff::{Backoff, restart_pause};
+use quorate_protocol::backoff::{Backoff, RESTARTS, restart_pause};
+use quorate_protocol::types::Moment;
 
 /// A program that exits within this time after its start counts as having exited quickly.
-const QUICK: Duration = Duration::from_secs(10);
+pub(super) const QUICK: Duration = Duration::from_secs(10);
 /// The node gives up mastership after this many quick failures of the program in a row. A failure
 /// is quick if the program ran for less than `QUICK`. Each mastership starts a new count.
 const QUICK_MAX: u32 = 5;
+/// The program is reported as failing after this many quick failures in a row. That leaves the
+/// master some seconds to record the failure before it gives up (R301).
+const QUICK_REPORTED: u32 = 3;
 /// How long this node stays out of elections after it has given up mastership. The time starts at
 /// 60 seconds, and doubles with each repetition, up to 600 seconds.
 const AWAY: Backoff = Backoff::from_secs(60, 600);
@@ -25,7 +29,7 @@ pub(super) enum RestartDecision {
 
 /// Counters that track how the program has recently exited. They determine whether and when it is
 /// restarted.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(super) struct Restarts {
     /// How many times in a row the program has exited after running for less than `QUICK`, with any
     /// exit code. The count determines the pause before a restart.
@@ -34,6 +38,8 @@ pub(super) struct Restarts {
     quick_failures: u32,
     /// How often this node has given up mastership since the program last ran for at least `QUICK`.
     given_away: u32,
+    /// The end of the pause after this node has given up, and the last failure of the program.
+    rest: Option<(Moment, String)>,
 }
 
 impl Restarts {
@@ -61,6 +67,21 @@ impl Restarts {
 
         self.quick_exits += 1;
         RestartDecision::Pause(restart_pause(self.quick_exits))
+    }
+
+    pub(super) fn keeps_failing(&self) -> bool {
+        self.quick_failures >= QUICK_REPORTED
+    }
+
+    /// Begins the pause that follows a request to give up mastership. It outlasts a change of master.
+    pub(super) fn begin_rest(&mut self, failure: String, now: Moment) {
+        self.rest = Some((now.after(RESTARTS.max), failure));
+    }
+
+    /// Returns what is left of that pause, and the failure that caused it.
+    pub(super) fn rest(&self, now: Moment) -> Option<(Duration, &str)> {
+        let (end, failure) = self.rest.as_ref()?;
+        if now.may_have_reached(*end) { None } else { Some((end.waited_since(now), failure)) }
     }
 
     /// Records that this node gives up mastership, and returns how long it should avoid running for

@@ -870,6 +870,9 @@ codes! {
             "A node that may be master has fewer programs under quorate run --restart than usual.",
             "Start the program's service on every node. If it was removed on purpose, run quorate \
              forget-programs on the master.";
+        ProgramDown = "program-down":
+            "A program of quorate run --restart kept failing, and has not worked since.",
+            "Read the log of its quorate run on the node that the message names.";
         ServiceDown = "service-down":
             "A service runs nowhere, has failed on the master, or is still starting or stopping.",
             "Run quorate service test NAME on the master, and read the log of its service runner.";

@@ -1,4 +1,5 @@
 //! Tests of the programs that run on the master, and of the hardware watchdog.
 
-pub(crate) mod hardware_watchdog;
+pub(crate) mod failing_programs;
+mod hardware_watchdog;
 pub(crate) mod master_session;

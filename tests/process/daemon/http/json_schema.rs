@@ -37,6 +37,8 @@ const NOT_COVERED: &[(&str, &str)] = &[
     ("Ranking.risks", "while only lagging or unhealthy successors are left"),
     ("Ranking.successor_within_lag", "with `max_lag`"),
     ("Status.missing_programs", "while the master lacks a program"),
+    ("Status.failing_programs", "while a program keeps failing"),
+    ("FailingProgram", "while a program keeps failing"),
     ("Status.services", "with services: their tests read it"),
     ("Services", "with services"),
     ("Service", "with services"),

@@ -1,0 +1,44 @@
+//! Reports the programs of `quorate run --restart` that keep failing (R301).
+
+use super::Assessment;
+use crate::wire::codes::Code;
+use crate::wire::findings::Finding;
+use crate::wire::programs::ProgramState;
+
+/// The topic of the finding that a node gave up mastership, because a hook or program kept failing.
+pub const GAVE_UP: &str = "gave-up";
+
+impl Assessment<'_> {
+    pub(super) fn check_programs(&mut self) {
+        let status = self.status;
+        if status.suspended.is_some() {
+            return;
+        }
+
+        for (name, program) in &status.failing_programs {
+            let code = Code::ProgramDown;
+            let finding = match program.state {
+                ProgramState::Starting => {
+                    Finding::risk(code, format!("{name} is starting again"), program.advice())
+                        .with_detail(&format!(", after it kept failing on {}", program.node))
+                }
+                ProgramState::Retrying | ProgramState::Down => {
+                    Finding::outage(code, format!("{name} is DOWN on all nodes"), program.advice())
+                        .with_detail(&format!("; {}", program.description()))
+                }
+            };
+            self.add(finding.about(name));
+        }
+    }
+
+    /// Returns the finding about a failing program, if that explains `finding`. One node after the
+    /// other gives up such a program, and an operator may stop its `quorate run` for the repair.
+    pub(super) fn failing_program_behind(&self, finding: &Finding) -> Option<&Finding> {
+        let status = self.status;
+        let is_other_missing =
+            status.missing_programs.iter().any(|name| !status.failing_programs.contains_key(name));
+        let is_explained = finding.is_about(Code::HeldBack, GAVE_UP)
+            || (finding.is(Code::ProgramNotRunning) && !is_other_missing);
+        if is_explained { self.find(&[Code::ProgramDown]) } else { None }
+    }
+}
