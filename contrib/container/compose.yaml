@@ -18,7 +18,6 @@ x-node: &node
   # Only for the floating address of a service, in the containers' own network.
   cap_add: [NET_ADMIN, NET_RAW]
 x-cluster: &cluster
-  QUORATE_CLUSTER: shop
   QUORATE_PEERS: alpha=alpha,bravo=bravo,charlie=charlie
   QUORATE_SECRET: ${QUORATE_SECRET:?generate it as the first lines of compose.yaml show}
   # Taken from your shell, for a node that has lost its volume: see containers.md.

@@ -42,7 +42,6 @@ spec:
           env:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: QUORATE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: QUORATE_CLUSTER, value: shop}
             - name: QUORATE_PEERS
               value: >-
                 quorate-0=quorate-0.quorate.$(NAMESPACE).svc.cluster.local,

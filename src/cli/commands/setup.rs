@@ -193,9 +193,9 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
             `acting_log: FILE` in node.yaml, the daemon records in FILE when it acts as\n\
             master, for audits.\n\n\
             A node without a state founds a cluster with --peers, creates one alone with\n\
-            --cluster, or joins with a token. All nodes of --peers need the same list and\n\
-            the same secret, and wait for each other. Once node.yaml exists, only\n\
-            --log-level overrides it. Each flag has a variable, such as\n\
+            --cluster and no secret, or joins with a token. All nodes of --peers need the\n\
+            same list and the same secret, and wait for each other. Once node.yaml exists,\n\
+            only --log-level overrides it. Each flag has a variable, such as\n\
             $QUORATE_JOIN_FILE for --join-file. See from-flags.md.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),

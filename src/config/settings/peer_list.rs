@@ -38,7 +38,7 @@ impl PeerList {
         if peers.len() < 2 {
             return Err(
                 "list at least two nodes, including this node. For a cluster of one node, \
-                        use --cluster NAME alone"
+                        use --cluster NAME without a secret"
                     .to_owned(),
             );
         }

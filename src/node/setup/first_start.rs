@@ -4,7 +4,8 @@
 //!
 //! The flags usually stay set. If the node that created the cluster loses its state, they would
 //! tell it to create a second cluster. To prevent that, a node that has a join token always joins,
-//! even if it is told to create the cluster.
+//! even if it is told to create the cluster. Likewise, a node that has lost its list of peers does
+//! not create a cluster alone.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -59,6 +60,12 @@ pub(crate) fn ensure_state(
 ) -> Result<ControlFlow<(), StateOrigin>, Failure> {
     let ways = ["cluster", "peers", "join", "join-file"];
     let is_requested = ways.iter().any(|flag| flags.value(flag).is_some());
+    if !is_requested
+        && let Some(evidence) = flags.evidence_of_lost_list()
+        && !has_state(paths)?
+    {
+        return Err(Failure::new(Exit::NoInput, lost_list_message(&evidence)));
+    }
     if !is_requested || has_state(paths)? {
         return Ok(ControlFlow::Continue(StateOrigin::Disk));
     }
@@ -83,6 +90,14 @@ pub(crate) fn ensure_state(
     }
 }
 
+fn lost_list_message(evidence: &str) -> String {
+    format!(
+        "this node has no state, and creates no cluster alone: {evidence}. Give it the list of all \
+         nodes, or a token in QUORATE_JOIN. For a cluster of one node, use --cluster NAME without \
+         a secret and without --peers"
+    )
+}
+
 pub(super) fn has_state(paths: &Paths) -> Result<bool, Failure> {
     let directory = &paths.state_dir.path;
     fs::exists(directory.join(STATE_FILE)).map_err(|error| {
@@ -98,15 +113,15 @@ pub(crate) fn roll_of_member(
     node: &NodeId,
     document: &Document,
 ) -> Option<Roll> {
-    let peers =
-        flags.peers().inspect_err(|why| log::warn!("{why}; the list is ignored")).ok()??;
+    let peers = flags.peers().inspect_err(|why| log::warn!("{why}; correct the list")).ok()??;
 
     let invites = &ClusterDocument::of(document).pending.invites;
     let is_invited = |name: &NodeId| invites.iter().any(|it| it.name.as_ref() == Some(name));
     if !peers.describes(&document.config, is_invited) {
         log::warn!(
-            "{} differs from cluster.yaml, and is ignored: to change the nodes, use `quorate \
-             invite`, `quorate node remove` or `quorate node set`",
+            "{} differs from cluster.yaml: update the list, which keeps reinstalled nodes from \
+             founding a second cluster. To change the members, use `quorate invite`, `quorate node \
+             remove` or `quorate node set`",
             flags.name("peers")
         );
     }
@@ -222,7 +237,13 @@ fn create_state(paths: Paths, flags: &ServeFlags) -> Result<StateOrigin, Failure
                     flags.name("join-file")
                 )));
             }
-            Some(_) | None => return found(&options.paths, plan, flags),
+            None => {
+                return match flags.evidence_of_lost_list() {
+                    Some(evidence) => Err(invalid(lost_list_message(&evidence))),
+                    None => found(&options.paths, plan, flags),
+                };
+            }
+            Some(_) => return found(&options.paths, plan, flags),
         }
     }
 

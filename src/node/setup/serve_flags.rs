@@ -58,6 +58,22 @@ impl ServeFlags {
         peers.transpose().map_err(|why| self.invalid("peers", &why))
     }
 
+    /// Returns the evidence that a node without a list of peers was meant to have one, if any.
+    pub(crate) fn evidence_of_lost_list(&self) -> Option<String> {
+        if self.typed.contains_key("peers") {
+            return Some("--peers is empty".to_owned());
+        }
+
+        let source = if self.value("secret-file").is_some() {
+            self.name("secret-file")
+        } else if variable(SECRET).is_some() {
+            SECRET.to_owned()
+        } else {
+            return None;
+        };
+        Some(format!("{source} is set, but there is no list in QUORATE_PEERS or --peers"))
+    }
+
     pub(crate) fn secret(&self) -> Result<FoundingSecret, Failure> {
         self.secret.get_or_init(|| self.read_secret()).clone()
     }

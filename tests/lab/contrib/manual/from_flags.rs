@@ -28,7 +28,7 @@ fn the_commands_of_from_flags_work() {
     let script = format!("{setup}\n{}", shell_blocks().join("\n"));
     let output = run(&prefix, ["sh", "-ec", &script]).printed();
 
-    assert!(output.contains("a is master of quorate") && output.contains("a is master of mail"));
+    assert_eq!(output.matches("a is master of quorate").count(), 2, "{output}");
     assert_eq!(output.matches("3 voters connected").count(), 2, "{output}");
     assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 0);
 }

@@ -63,6 +63,44 @@ fn no_cluster_is_created_until_every_peer_has_the_secret_the_list_and_its_name()
 }
 
 #[test]
+fn a_node_that_has_lost_its_list_creates_no_cluster_alone() {
+    let mut cluster = listed(1);
+    let alpha = cluster.node("alpha");
+    alpha.prefix.extend(["QUORATE_PEERS=", "QUORATE_SECRET="].map(str::to_owned));
+    alpha.prefix.push(format!("QUORATE_LISTEN={}", alpha.address));
+
+    for (variable, flags, evidence) in [
+        ("QUORATE_SECRET=short", &[][..], "QUORATE_SECRET is set, but there is no list"),
+        ("QUORATE_SECRET_FILE=/no/such/file", &[], "QUORATE_SECRET_FILE is set"),
+        ("QUORATE_SECRET=", &["--secret-file", "/no/such/file"], "--secret-file is set"),
+        ("QUORATE_SECRET=", &["--peers", ""], "--peers is empty"),
+    ] {
+        alpha.prefix.push(variable.to_owned());
+        alpha.ask(&[&["serve", "--cluster", "shop"], flags].concat()).refused(78, &[evidence]);
+        alpha.ask(&[&["serve"], flags].concat()).refused(66, &[evidence]);
+        assert_eq!(fs::read_dir(&alpha.home).unwrap().count(), 0, "{evidence}");
+        alpha.prefix.pop();
+    }
+}
+
+#[test]
+fn a_secret_without_a_list_stops_neither_a_named_founder_nor_a_member() {
+    let mut cluster = listed(1);
+    let alpha = cluster.node("alpha");
+    alpha.prefix.push(format!("QUORATE_LISTEN={}", alpha.address));
+    alpha.prefix.push(format!("QUORATE_ADVERTISE={}", alpha.address));
+    let variables = ["QUORATE_PEERS=", "QUORATE_HTTP=off", "QUORATE_CLUSTER=shop"];
+    alpha.prefix.extend(variables.map(str::to_owned));
+
+    for variable in ["QUORATE_FOUNDER=alpha", "QUORATE_FOUNDER=", "QUORATE_CLUSTER="] {
+        alpha.prefix.push(variable.to_owned());
+        alpha.start();
+        eventually("the daemon answers", || (alpha.ask(&["show"]).code == 0).then_some(()));
+        assert_eq!(alpha.end(Signal::TERM), 0);
+    }
+}
+
+#[test]
 fn a_node_that_has_lost_its_state_needs_a_new_invitation() {
     let mut cluster = listed(3);
     cluster.nodes.iter_mut().for_each(Node::start);
