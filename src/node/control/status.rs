@@ -36,6 +36,8 @@ impl Control {
         // show the checks. That finding appears only in this node's own status, because the peers
         // may run the full build.
         own.findings.extend(self.unseen_checks());
+        // Every node derives this finding from its own cluster.yaml, so it is not shared either.
+        own.findings.extend(joining_members::unfinished_founding(&view.committed));
 
         let reports = self.self_reports(own);
         assessment::assess(&mut status, &reports, &obstacles);

@@ -1,11 +1,14 @@
 //! Explains why a new member is still an observer, by finding the missing connection that prevents
-//! its promotion.
+//! its promotion. Also reports the nodes of `--peers` that have never joined.
 
 use std::collections::BTreeMap;
 
 use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::pending_members::PendingMember;
+use quorate_config::settings::names::listed;
+use quorate_config::settings::pending_members::{NEVER, PendingMember};
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::NewcomerReport;
+use quorate_config::wire::findings::Finding;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::status::{PeerStatus, Status};
@@ -32,6 +35,34 @@ pub(crate) fn reports(
     };
 
     ClusterDocument::of(committed).pending.newcomers.iter().filter_map(report).collect()
+}
+
+/// Returns a notice if nodes of `--peers` have never joined. They are recognized by their
+/// invitations, which do not expire. Every founding passes through this state, so it is no risk.
+pub(crate) fn unfinished_founding(committed: &Document) -> Option<Finding> {
+    let mut names = Vec::new();
+    let mut remedies = Vec::new();
+    for invite in &ClusterDocument::of(committed).pending.invites {
+        if let Some(name) = &invite.name
+            && invite.until == NEVER
+            && committed.config.members.find(name).is_none()
+        {
+            names.push(name.as_str());
+            remedies.push(format!("quorate invite --revoke {} gives {name} up", invite.id));
+        }
+    }
+
+    let verb = match names.len() {
+        0 => return None,
+        1 => "has",
+        _ => "have",
+    };
+    let message = format!("{} {verb} not joined yet", listed(&names));
+    let advice = format!(
+        "run all nodes with the list and the secret of the founding; {}",
+        remedies.join("; ")
+    );
+    Some(Finding::expected(Code::NodeJoining, message, advice).about("listed"))
 }
 
 /// Returns a message that names the missing connection which prevents the promotion of `newcomer`,

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use quorate_config::wire::control::LinkState;
 use rustix::process::Signal;
+use serde_json::Value;
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::command::{QUORATE, Running, run};
@@ -131,8 +132,8 @@ fn a_node_that_has_lost_its_state_needs_a_new_invitation() {
     }
 }
 
-#[test]
-fn the_invitation_of_a_listed_node_is_withdrawn_if_it_joins_with_another_token() {
+/// Founds a cluster from a list of three nodes, of which charlie fails to join.
+fn founded_without_charlie() -> Cluster {
     let mut cluster = listed(3);
     // charlie answers the roll call, but cannot create its state in a directory that others may write.
     let state = cluster.node("charlie").state();
@@ -142,8 +143,40 @@ fn the_invitation_of_a_listed_node_is_withdrawn_if_it_joins_with_another_token()
     cluster.node("bravo").start();
     cluster.node("charlie").fail_to_start().refused(77, &["can be written by others"]);
 
+    cluster.node("alpha").ask(&["wait", "--for", "node=bravo"]).printed();
+    cluster
+}
+
+#[test]
+fn every_status_names_a_listed_node_that_has_not_joined_until_it_is_given_up() {
+    let mut cluster = founded_without_charlie();
+    let await_summary = |node: &Node, start: &str| {
+        eventually(start, || {
+            let status: Value =
+                serde_json::from_str(&node.ask(&["status", "--json"]).stdout).ok()?;
+            let text = status["summary"]["text"].as_str()?;
+            text.starts_with(start).then(|| text.to_owned())
+        })
+    };
+    await_summary(cluster.node("bravo"), "charlie has not joined yet");
+
     let alpha = cluster.node("alpha");
-    alpha.ask(&["wait", "--for", "node=bravo"]).printed();
+    alpha.end(Signal::TERM);
+    alpha.start();
+    let summary = await_summary(alpha, "charlie has not joined yet");
+    alpha.ask(&["wait", "--for", "master"]).printed();
+
+    let (_, remedy) = summary.split_once("quorate invite --revoke ").unwrap();
+    alpha.ask(&["invite", "--revoke", &remedy[..8]]).printed();
+    // An ordinary invitation is no finding.
+    alpha.ask(&["invite", "--name", "charlie"]).printed();
+    await_summary(alpha, "2 voters tolerate no failure");
+}
+
+#[test]
+fn the_invitation_of_a_listed_node_is_withdrawn_if_it_joins_with_another_token() {
+    let mut cluster = founded_without_charlie();
+    let alpha = cluster.node("alpha");
     assert!(alpha.ask(&["invite", "--list"]).printed().contains("charlie"));
     let token = alpha.ask(&["invite"]).printed();
     let charlie = cluster.node("charlie");
