@@ -734,8 +734,9 @@ codes! {
              when that machine fails.",
             "Give it a route of its own, or put a witness into its network: see two-machines.md.";
         NodeJoining = "node-joining":
-            "A new node is still an observer.",
-            "Nothing, unless the finding names an approval or a connection that is missing.";
+            "A new node is still an observer, or a node of --peers has not joined yet.",
+            "Nothing, unless the finding names a node, an approval or a connection that stays \
+             missing.";
         MasterStopping = "master-stopping":
             "The master is stopping what it runs, before mastership moves.",
             "Nothing; quorate status shows what it waits for.";
