@@ -25,6 +25,7 @@ use crate::command::CommandGroup::Control;
 use crate::command::{
     CommandSpec, EDITING, JSON, Operand, Parsed, REBASE, WAIT, action, option, spec, switch,
 };
+use crate::edit::ended_overrides;
 use crate::edit::lock::EditLock;
 use crate::edit::propose::{
     DECIDED_WITHIN, check, conclude, is_moved, require_secrets, unchanged, warn_of_outdated_voters,
@@ -44,6 +45,7 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
         option("revision", "N", "base of FILE; without FILE, the revision to restore"),
         REBASE,
         switch("readmit", "also restore revoked credentials"),
+        switch("keep-overrides", "keep maintenance, standbys and service stops"),
         WAIT,
         JSON,
     ],
@@ -59,7 +61,9 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
             Without FILE, --revision N restores revision N as a new revision. `quorate\n\
             history --documents` lists the revisions that this node has. Operators,\n\
             invitations, nodes and keys that were revoked are left out with a warning,\n\
-            unless you give --readmit. Passwords of operators always stay as they are.",
+            unless you give --readmit. Passwords of operators always stay as they are.\n\n\
+            A maintenance, standby or service stop that the text lacks ends with a\n\
+            warning, unless you give --keep-overrides.",
     exits: EDITING,
     examples: "quorate apply cluster.yaml --dry-run\n\
                quorate apply --revision 12  # goes back to that revision",
@@ -81,6 +85,8 @@ pub struct ApplyOptions {
     pub rebase: bool,
     /// Whether the edit may restore revoked credentials.
     pub readmit: bool,
+    /// Whether to keep the maintenance, standbys and service stops that the text would end.
+    pub keep_overrides: bool,
     /// How long to retry while the cluster cannot decide on the edit, for example because it has no
     /// master.
     pub timeout: Duration,
@@ -125,6 +131,7 @@ impl ApplyOptions {
             dry_run: args.has("dry-run"),
             rebase: args.has("rebase"),
             readmit: args.has("readmit"),
+            keep_overrides: args.has("keep-overrides"),
             timeout: args.duration("wait", DECIDED_WITHIN)?,
             format: args.format(),
         })
@@ -199,11 +206,10 @@ fn apply_text(
     destination::refuse_moved_masks(given, base_text, name).map_err(invalid)?;
     let mut text = cluster::usual_spelling(&text, name).map_err(invalid)?;
 
-    // Keep the edit from reverting passwords or restoring revoked credentials. If the text is based
-    // on an older revision, skip this for the moment: `commit` merges the text with the newer
-    // revisions, and protects the credentials afterwards.
+    // If the text is based on an older revision, `commit` first merges it with the newer revisions,
+    // and takes this step afterwards.
     if base.revision >= current.revision {
-        text = protect_credentials(socket, options, &current, &text, console)?;
+        text = protect_present_state(socket, options, &current, &text, console)?;
     }
 
     if text == current.body {
@@ -259,7 +265,7 @@ fn commit(
             return Err(Failure::new(Exit::No, message));
         };
 
-        let merged = protect_credentials(socket, options, &theirs, &merged, console)?;
+        let merged = protect_present_state(socket, options, &theirs, &merged, console)?;
         if merged == theirs.body {
             let report = unchanged(socket, &theirs, options.timeout)?;
             return conclude(report, options.format, console);
@@ -280,6 +286,11 @@ fn propose(
     let Edit { text, base, current } = edit;
     if options.format == Format::Text {
         console.print(&difference(&current.body, text, ["committed", name]))?;
+    }
+
+    // An edit with an outdated base is rejected, so it ends nothing.
+    if base.revision >= current.revision {
+        ended_overrides::warn(&current.body, text, console)?;
     }
 
     let before = base.text_or(current);
@@ -319,18 +330,21 @@ fn propose(
     Ok(ProposalEnd::Outdated(report))
 }
 
-/// Keeps an edit from restoring old credentials. Returns `text` with the operators' passwords
+/// Keeps an old text from undoing later decisions. Returns `text` with the operators' passwords
 /// replaced by those in `present`, the currently committed revision. Also removes revoked
-/// credentials from the text, unless `--readmit` is given.
-fn protect_credentials(
+/// credentials from the text, unless `--readmit` is given, and applies `--keep-overrides`.
+fn protect_present_state(
     socket: &ResolvedPath,
     options: &ApplyOptions,
     present: &DocumentReport,
     text: &str,
     console: &mut Console<'_>,
 ) -> Result<String, Failure> {
-    let text = with_logins_of(text, &present.body)
+    let mut text = with_logins_of(text, &present.body)
         .map_err(|error| Failure::new(Exit::No, format!("nothing was changed: {error}")))?;
+    if options.keep_overrides {
+        text = ended_overrides::keep(&present.body, text, console)?;
+    }
     if options.readmit { Ok(text) } else { without_revoked(socket, present, text, console) }
 }
 

@@ -36,7 +36,7 @@ use crate::edit::lock::EditLock;
 use crate::edit::propose::{
     DECIDED_WITHIN, TRY_EVERY, check, conclude, is_moved, unchanged, warnings,
 };
-use crate::edit::{overrides, run_plan};
+use crate::edit::{ended_overrides, overrides, run_plan};
 use crate::handover::end_hold_off;
 use crate::input::invalid;
 use crate::node_name::in_other_case;
@@ -286,6 +286,14 @@ impl PendingChange<'_> {
             CheckedChange::check_impact(self.socket, &self.before, new, self.flags, console)?;
         for effect in &edited.effects {
             console.note(&format!("note: {effect}"));
+        }
+
+        // These commands replace an override. The others end one only if that is their purpose.
+        if matches!(
+            self.change,
+            Change::MaintenanceOn(_) | Change::Suspend(_) | Change::Standby(..)
+        ) {
+            ended_overrides::warn(old, new, console)?;
         }
         Ok(checked)
     }

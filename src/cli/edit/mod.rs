@@ -2,6 +2,7 @@
 //! with concurrent edits, and proposes it to the master.
 
 pub mod change;
+pub(crate) mod ended_overrides;
 pub(crate) mod lock;
 pub mod merge;
 pub mod overrides;

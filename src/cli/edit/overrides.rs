@@ -86,9 +86,16 @@ pub fn merged(present: Option<&Override>, wanted: Override) -> Option<Override> 
     }
 }
 
-fn to_yaml(entry: &Override) -> YamlValue {
+pub(super) fn to_yaml(entry: &Override) -> YamlValue {
+    if *entry == Override::default() {
+        return YamlValue::Switch(true);
+    }
+
     let time = |millis: u64| YamlValue::Text(clock::wall_text_of_seconds(millis));
-    let mut entries = vec![("by".to_owned(), YamlValue::Text(entry.by.to_string()))];
+    let mut entries = Vec::new();
+    if !entry.by.is_empty() {
+        entries.push(("by".to_owned(), YamlValue::Text(entry.by.to_string())));
+    }
     entries.extend(entry.since.map(|since| ("since".to_owned(), time(since))));
     entries.extend(entry.until.map(|until| ("until".to_owned(), time(until))));
     entries.extend(entry.stops.then(|| ("stop".to_owned(), YamlValue::Switch(true))));

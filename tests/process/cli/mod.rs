@@ -7,6 +7,7 @@ pub(crate) mod history;
 pub(crate) mod import_keepalived;
 mod named_files;
 pub(crate) mod node_commands;
+mod overrides;
 pub(crate) mod revisions;
 pub(crate) mod service_files;
 pub(crate) mod set;
