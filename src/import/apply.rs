@@ -238,7 +238,7 @@ impl ApplyFlags {
         }
 
         for (name, text) in &new_services {
-            FileChange { name, old: "", new: text }.install(paths, console)?;
+            FileChange { name, old: "", new: text }.install(paths, console)?.require_current()?;
         }
 
         if !new_services.is_empty() && !edits.is_empty() {

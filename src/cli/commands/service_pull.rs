@@ -37,7 +37,7 @@ use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 
 use self::source::Source;
-use super::services::{self, file_of, unchanged};
+use super::services::{self, FileBase, file_of, unchanged};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Services;
@@ -366,12 +366,16 @@ impl Pull<'_> {
         for (name, old) in files {
             // The user may have taken a long time to confirm. Check again that the local file is
             // unchanged, and that the cluster still lists the service as removed.
-            self.refuse_if_changed(name, &old)?;
             if !self.is_removed(name)? {
                 return Err(Failure::new(Exit::TryAgain, "it was added again: repeat the command"));
             }
 
+            let path = file_of(self.paths, name);
+            let lock = services::lock(&path, console);
+            FileBase::of(&path, &old)?.require_current()?;
             services::delete(self.paths, name)?;
+            drop(lock);
+
             services::put_into_effect(self.paths, name, console)?;
             console.note(&format!("deleted {name}"));
         }
@@ -420,8 +424,6 @@ impl Pull<'_> {
 
     /// Writes a reviewed service file, and puts it into effect.
     fn install(&self, file: &PulledFile, console: &mut Console<'_>) -> Result<(), Failure> {
-        self.refuse_if_changed(&file.name, &file.old)?;
-
         // Check that the service has not been removed in the meantime. Writing its file could add
         // it to the cluster again.
         if self.is_removed(&file.name)? {
@@ -430,17 +432,10 @@ impl Pull<'_> {
 
         // Always restrict the file's permissions. The old file may have been readable by others
         // because it had no secrets, but the new text may contain some.
-        services::store(&file_of(self.paths, &file.name), &file.text, atomic_file::SECRET)?;
+        let path = file_of(self.paths, &file.name);
+        services::store(&path, &file.old, &file.text, atomic_file::SECRET, console)?
+            .require_current()?;
         services::activate(self.paths, &file.name, console).map(drop)
-    }
-
-    /// Fails if the local file no longer has the text that was `shown` to the user.
-    fn refuse_if_changed(&self, name: &str, shown: &str) -> Result<(), Failure> {
-        if self.local_text(name)? == shown {
-            return Ok(());
-        }
-        let why = "the local file has changed since it was shown: repeat the command";
-        Err(Failure::new(Exit::TryAgain, why))
     }
 }
 

@@ -3,6 +3,9 @@
 //! If several edits start from the same revision, the master accepts one, and the others have to be
 //! retried. The lock only avoids those retries. It is not needed for correctness, because the
 //! master decides which edit is accepted (R43).
+//!
+//! The same kind of lock makes comparing and replacing a service file one step. Every user who can
+//! read a directory can lock it, so no command waits for either lock indefinitely.
 
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -18,43 +21,27 @@ use crate::client::{self, ANSWER_LIMIT};
 /// Time between attempts to get the lock.
 const TRY_EVERY: Duration = Duration::from_millis(50);
 
-/// An exclusive `flock` on the directory of the control socket. It is released when this value is
-/// dropped.
+/// An exclusive `flock` on a directory. It is released when this value is dropped.
 pub(crate) struct EditLock {
     /// The locked directory, or `None` if the edit proceeds without the lock.
     _directory: Option<OwnedFd>,
 }
 
 impl EditLock {
-    /// Waits for the lock, but proceeds without it if it cannot be obtained.
+    /// Waits for the lock on the directory of `socket`, but proceeds without it if it cannot be
+    /// obtained.
     ///
     /// The wait continues as long as other edits are being committed. If the revision does not
     /// change for `timeout`, the process that holds the lock is assumed to be hung.
     pub(crate) fn take(socket: &ResolvedPath, timeout: Duration) -> Self {
-        let unlocked = Self { _directory: None };
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let folder = socket.path.parent().unwrap_or(Path::new("."));
-        let Ok(directory) = open(folder, flags, Mode::empty()) else { return unlocked };
 
         // The revision of cluster.yaml at the previous timeout. If it has not changed by the next
         // timeout, the holder of the lock is making no progress.
         let mut revision = None;
         loop {
-            // Try to get the lock until `timeout` has elapsed.
-            let asked = Stopwatch::start();
-            loop {
-                match flock(&directory, FlockOperation::NonBlockingLockExclusive) {
-                    Ok(()) => return Self { _directory: Some(directory) },
-                    Err(Errno::WOULDBLOCK | Errno::INTR) => {}
-                    // The file system does not support locks.
-                    Err(_) => return unlocked,
-                }
-
-                let left = asked.left_of(timeout);
-                if left.is_zero() {
-                    break;
-                }
-                pause(left.min(TRY_EVERY));
+            if let Some(lock) = Self::take_within(folder, timeout) {
+                return lock;
             }
 
             // The wait for the lock has timed out. Keep waiting if the revision of cluster.yaml has
@@ -62,9 +49,32 @@ impl EditLock {
             // Proceed without the lock if it has not changed, or if the daemon does not respond.
             let current = client::status(socket, ANSWER_LIMIT).ok().map(|status| status.revision);
             if current.is_none() || current == revision {
-                return unlocked;
+                return Self { _directory: None };
             }
             revision = current;
+        }
+    }
+
+    /// Waits for the lock on `folder`. Returns `None` if another process holds it for `timeout`.
+    pub(crate) fn take_within(folder: &Path, timeout: Duration) -> Option<Self> {
+        let unlocked = Some(Self { _directory: None });
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let Ok(directory) = open(folder, flags, Mode::empty()) else { return unlocked };
+
+        let asked = Stopwatch::start();
+        loop {
+            match flock(&directory, FlockOperation::NonBlockingLockExclusive) {
+                Ok(()) => return Some(Self { _directory: Some(directory) }),
+                Err(Errno::WOULDBLOCK | Errno::INTR) => {}
+                // The file system does not support locks.
+                Err(_) => return unlocked,
+            }
+
+            let left = asked.left_of(timeout);
+            if left.is_zero() {
+                return None;
+            }
+            pause(left.min(TRY_EVERY));
         }
     }
 }

@@ -9,6 +9,7 @@ mod named_files;
 pub(crate) mod node_commands;
 mod overrides;
 pub(crate) mod revisions;
+mod service_edits;
 pub(crate) mod service_files;
 pub(crate) mod set;
 pub(crate) mod wait;

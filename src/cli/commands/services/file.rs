@@ -1,9 +1,13 @@
 //! Reads, writes and deletes this node's service files, which are in `services/` beside node.yaml.
+//!
+//! Several commands may run at once. Each checks under a lock that the file still has the text that
+//! the command has read. The lock is never held during a prompt or a request to the daemon.
 
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
@@ -11,7 +15,50 @@ use quorate_node::runner::files;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 
+use crate::edit::lock::EditLock;
 use crate::input;
+use crate::terminal::console::Console;
+
+/// How long a command waits for the lock on the service files.
+const LOCKED_WITHIN: Duration = Duration::from_secs(30);
+
+/// Whether a service file still had the text on which a change is based.
+#[must_use]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileBase {
+    Current,
+    /// Another command has changed the file first, so this change was not made.
+    Outdated,
+}
+
+impl FileBase {
+    /// Compares the file at `path` with `old`. A missing file counts as empty.
+    pub(crate) fn of(path: &Path, old: &str) -> Result<Self, Failure> {
+        let text = if path.exists() { input::read(path)? } else { String::new() };
+        Ok(if text == old { Self::Current } else { Self::Outdated })
+    }
+
+    pub fn require_current(self) -> Result<(), Failure> {
+        let why = "the local file has changed since it was shown: repeat the command";
+        match self {
+            Self::Current => Ok(()),
+            Self::Outdated => Err(Failure::new(Exit::TryAgain, why)),
+        }
+    }
+}
+
+/// Locks the directory of the service file at `path` against other commands.
+pub(crate) fn lock(path: &Path, console: &mut Console<'_>) -> Option<EditLock> {
+    let folder = atomic_file::folder_of(path);
+    let lock = EditLock::take_within(folder, LOCKED_WITHIN);
+    if lock.is_none() {
+        console.note(&format!(
+            "warning: another process keeps {} locked: continuing without the lock",
+            folder.display()
+        ));
+    }
+    lock
+}
 
 /// Returns the path of this node's file for the service `name`. The file does not have to exist.
 pub fn file_of(paths: &Paths, name: &str) -> PathBuf {
@@ -29,22 +76,36 @@ pub(crate) fn read(path: &Path, name: &str) -> Result<String, Failure> {
 }
 
 /// Atomically writes a service file with the permissions `mode`, and creates its directory if
-/// necessary.
-pub(crate) fn store(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+/// necessary. Writes nothing if the file no longer has the text `old`.
+pub(crate) fn store(
+    path: &Path,
+    old: &str,
+    text: &str,
+    mode: u32,
+    console: &mut Console<'_>,
+) -> Result<FileBase, Failure> {
     // Set the umask to 022, so that the daemon's user can list a directory that is created below,
     // even if the operator's umask is stricter. The service file itself may hold secrets. It can
     // stay private, because only the service runner reads it, not the daemon.
     rustix::process::umask(rustix::fs::Mode::WGRP | rustix::fs::Mode::WOTH);
 
+    let failed = |error| io_failure("write", path, &error);
     DirBuilder::new()
         .recursive(true)
         .mode(0o755)
         .create(atomic_file::folder_of(path))
-        .and_then(|()| atomic_file::replace(path, text.as_bytes(), mode))
-        .map_err(|error| io_failure("write", path, &error))
+        .map_err(failed)?;
+
+    let _lock = lock(path, console);
+    let base = FileBase::of(path, old)?;
+    if base == FileBase::Current {
+        atomic_file::replace(path, text.as_bytes(), mode).map_err(failed)?;
+    }
+    Ok(base)
 }
 
-/// Deletes this node's file for the service `name`. Returns whether the file existed.
+/// Deletes this node's file for the service `name`. Returns whether the file existed. The caller
+/// holds the [`lock`].
 pub(crate) fn delete(paths: &Paths, name: &str) -> Result<bool, Failure> {
     let mut existed = false;
 

@@ -44,8 +44,8 @@ use crate::command::{
 };
 use crate::query::selection::SELECTING;
 
-pub use file::file_of;
-pub(super) use file::{delete, read, store, unchanged};
+pub use file::{FileBase, file_of};
+pub(super) use file::{delete, lock, read, store, unchanged};
 pub use list::ServicesReport;
 pub(super) use preflight::{conflicts, examine, print_results, run_preflight, trial};
 pub(super) use rollout::{activate, missing_pull, put_into_effect};

@@ -5,7 +5,7 @@ use quorate_config::settings::names;
 use quorate_config::settings::paths::Paths;
 use quorate_system::failure::Exit;
 
-use super::file::delete;
+use super::file::{delete, file_of, lock};
 use super::rollout::{advise_pull, put_into_effect, record_as_wanted};
 use super::{find, service_name};
 use crate::args::Args;
@@ -20,8 +20,11 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
 }
 
 fn remove(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outcome {
-    // Continue even if there was no file, because the cluster may still have the service.
+    let lock = lock(&file_of(paths, name), console);
     let had_file = delete(paths, name)?;
+    drop(lock);
+
+    // Continue even if there was no file, because the cluster may still have the service.
     if !had_file {
         console.note(&format!("this node has no service {name}"));
     }

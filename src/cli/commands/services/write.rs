@@ -4,7 +4,8 @@
 //!
 //! 1. Build the new text of the file from the `KEY=VALUE` arguments.
 //! 2. Print the difference, and check that this node could run the service. A dry run ends here.
-//! 3. Write the file, and make the service runner reload it.
+//! 3. Write the file, and make the service runner reload it. If another command has changed the
+//!    file since step 1, start over instead.
 //! 4. Make the cluster record the file as the wanted definition.
 //! 5. Tell the operator what remains to be done on the other nodes.
 
@@ -22,7 +23,7 @@ use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
 use super::control::is_listed_as_stopped;
-use super::file::{file_of, read, store, unchanged};
+use super::file::{FileBase, file_of, read, store, unchanged};
 use super::preflight::run_preflight;
 use super::rollout::{activate, advise_pull, record_as_wanted};
 use super::{POLL_EVERY, REPLICATION_TIMEOUT, fetch_report, find, service_name};
@@ -30,8 +31,11 @@ use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::commands::service_watch;
-use crate::terminal::console::{Console, Outcome};
+use crate::terminal::console::Console;
 use crate::terminal::diff::service_difference;
+
+/// How often a command tries to write a file that other commands keep changing.
+const ATTEMPTS_MAX: usize = 32;
 
 /// A change to this node's file for a service.
 pub struct FileChange<'a> {
@@ -70,7 +74,7 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         assignment::pairs(service::file().top, &operands, None).map_err(|why| args.error(why))?;
     let added_text = service_edit::added(&pairs).map_err(|why| args.error(why))?;
 
-    action(move |paths, console| {
+    let attempt = move |paths: &Paths, console: &mut Console<'_>| {
         let path = file_of(paths, &name);
         let old = if is_add && !path.exists() { String::new() } else { read(&path, &name)? };
 
@@ -78,7 +82,7 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         // is invalid. Edit it as it is in that case, because the arguments may repair it.
         let base = service::usual_spelling(&old).unwrap_or(old.clone());
         let edited = if is_add {
-            added_text
+            added_text.clone()
         } else {
             service_edit::changed(&base, &pairs).map_err(|why| unchanged(Exit::BadData, &why))?
         };
@@ -95,10 +99,12 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
             ));
         }
         if is_dry_run {
-            return Ok(Exit::Done);
+            return Ok(FileBase::Current);
         }
 
-        let exit = change.install(paths, console)?;
+        if change.install(paths, console)? == FileBase::Outdated {
+            return Ok(FileBase::Outdated);
+        }
 
         // A service that was removed while it was stopped is still listed as stopped. If the daemon
         // does not answer, `install` has already reported that.
@@ -112,7 +118,19 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         // add`, pretend that the old file was empty, so that all addresses count as new.
         let previous = if is_add { "" } else { old.as_str() };
         FileChange { old: previous, ..change }.advise_check(paths, console);
-        Ok(exit)
+        Ok(FileBase::Current)
+    };
+
+    action(move |paths, console| {
+        for _ in 0..ATTEMPTS_MAX {
+            match attempt(paths, console)? {
+                FileBase::Current => return Ok(Exit::Done),
+                FileBase::Outdated => {
+                    console.note("another command has changed the file first: starting over")
+                }
+            }
+        }
+        Err(unchanged(Exit::CannotCreate, "other commands keep changing the file"))
     })
 }
 
@@ -128,8 +146,8 @@ impl FileChange<'_> {
     }
 
     /// Writes the file, puts it into effect, and records it as the definition that all nodes should
-    /// have.
-    pub fn install(&self, paths: &Paths, console: &mut Console<'_>) -> Outcome {
+    /// have. Does nothing if the file no longer has the text `old`.
+    pub fn install(&self, paths: &Paths, console: &mut Console<'_>) -> Result<FileBase, Failure> {
         let name = self.name;
         let path = file_of(paths, name);
         // Fetch the status before writing the file. It shows whether this node has missed a change
@@ -140,24 +158,26 @@ impl FileChange<'_> {
         // to at most `rw-r--r--`.
         if self.new != self.old {
             let mode = fs::metadata(&path).map_or(atomic_file::SECRET, |old| old.mode() & 0o644);
-            store(&path, self.new, mode)?;
+            if store(&path, self.old, self.new, mode, console)? == FileBase::Outdated {
+                return Ok(FileBase::Outdated);
+            }
         }
 
         // It is not an error if no daemon is running, or if the cluster cannot record the change.
         // In those cases, `activate` or `record_as_wanted` only prints a note.
-        let Some(status) = activate(paths, name, console)? else { return Ok(Exit::Done) };
+        let Some(status) = activate(paths, name, console)? else { return Ok(FileBase::Current) };
         if !record_as_wanted(paths, name, console) {
-            return Ok(Exit::Done);
+            return Ok(FileBase::Current);
         }
 
         // The rest of this function only prints advice about the other nodes.
-        let Some(report) = find(&status, name) else { return Ok(Exit::Done) };
+        let Some(report) = find(&status, name) else { return Ok(FileBase::Current) };
         let new_digest = report.on(&status.node).and_then(|copy| copy.digest.as_ref());
         if let Some(report_before) = status_before.as_ref().and_then(|before| find(before, name)) {
             warn_of_superseded_change(report_before, &status.node, new_digest, console);
         }
         advise_other_nodes(paths, &status, report, new_digest, console);
-        Ok(Exit::Done)
+        Ok(FileBase::Current)
     }
 
     /// Recommends a monitoring check if the addresses of the service have changed.
