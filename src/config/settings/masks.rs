@@ -25,7 +25,7 @@ mod urls;
 
 use std::ops::Range;
 
-use self::arguments::in_argument;
+use self::arguments::{in_argument, is_setting};
 use self::finder::{previous_items, texts_of};
 use super::cluster::{self, hash};
 use super::command::quoted;
@@ -67,7 +67,11 @@ type ScalarSearch = fn(&str) -> Option<Vec<Scalar>>;
 /// Replaces the secrets in `body` by masks, as described for `masked_beside`. `scalars` is the
 /// search function for this kind of file: cluster.yaml or a service file.
 fn masked_by(scalars: ScalarSearch, body: &str, other: &str, mark: &str) -> String {
-    let Some(own) = scalars(body) else { return UNREADABLE.to_owned() };
+    let Some(mut own) = scalars(body) else { return UNREADABLE.to_owned() };
+    own.retain_mut(|scalar| {
+        scalar.secrets.retain(|part| !part.is_setting);
+        !scalar.secrets.is_empty() || find_mask(&scalar.value).is_some()
+    });
     let others = scalars(other).unwrap_or_default();
 
     let marked_mask = |secret: &str, mask: &str| {
@@ -272,6 +276,9 @@ struct SecretPart {
     range: Range<usize>,
     /// The mask that stands for this secret. It is derived from the secret's position in the file.
     mask: String,
+    /// Whether this part only resembles a secret, and is therefore shown. Its mask is still
+    /// restored, because it occurs in files that were saved from releases up to 1.1.0.
+    is_setting: bool,
 }
 
 impl Scalar {
@@ -280,14 +287,15 @@ impl Scalar {
     fn replace_secrets(&self, replace: &dyn Fn(&str, &str) -> String) -> String {
         let mut value = self.value.clone();
         // Work backwards, so that a replacement does not shift the remaining ranges.
-        for SecretPart { range, mask } in self.secrets.iter().rev() {
+        for SecretPart { range, mask, .. } in self.secrets.iter().rev() {
             value.replace_range(range.clone(), &replace(&self.value[range.clone()], mask));
         }
         value
     }
 
     fn secret_texts(&self) -> Vec<String> {
-        texts_of(&self.value, self.secrets.iter().map(|it| it.range.clone()).collect())
+        let secrets = self.secrets.iter().filter(|it| !it.is_setting);
+        texts_of(&self.value, secrets.map(|it| it.range.clone()).collect())
     }
 
     /// Returns the mask that stands for the first secret in this value.
@@ -347,7 +355,7 @@ fn scalars(text: &str) -> Option<Vec<Scalar>> {
         }
 
         let ranges = SecretFinder { top, tree: &tree }.secrets_in(path, value);
-        let secrets = with_masks(ranges, &tree, path);
+        let secrets = with_masks(ranges, value, &tree, path);
         if !secrets.is_empty() || find_mask(value).is_some() {
             found.push(Scalar { span, value: value.to_owned(), secrets });
         }
@@ -381,7 +389,7 @@ fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
             in_argument(&previous_items(&tree, path), value)
         };
 
-        let secrets = with_masks(ranges, &tree, path);
+        let secrets = with_masks(ranges, value, &tree, path);
         if !secrets.is_empty() || find_mask(value).is_some() {
             found.push(Scalar { span, value: value.to_owned(), secrets });
         }
@@ -389,12 +397,18 @@ fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
     Some(found)
 }
 
-/// Pairs each secret range of the value at `path` with its mask.
-fn with_masks(ranges: Vec<Range<usize>>, tree: &YamlNode, path: &[Step]) -> Vec<SecretPart> {
+/// Pairs each secret range of the `value` at `path` with its mask.
+fn with_masks(
+    ranges: Vec<Range<usize>>,
+    value: &str,
+    tree: &YamlNode,
+    path: &[Step],
+) -> Vec<SecretPart> {
     let mut secrets = Vec::new();
     for (index, range) in ranges.into_iter().enumerate() {
         let digits = hash(&format!("{}{index}", place(tree, path))).to_string();
-        secrets.push(SecretPart { range, mask: [PREFIX, &digits[..DIGITS]].concat() });
+        let is_setting = is_setting(&previous_items(tree, path), value, &range);
+        secrets.push(SecretPart { range, mask: [PREFIX, &digits[..DIGITS]].concat(), is_setting });
     }
     secrets
 }

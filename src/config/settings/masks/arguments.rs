@@ -7,8 +7,11 @@
 //! 2. A value with a sensitive name: `--password=SECRET` or `X-Token: SECRET`.
 //! 3. The value of a short option that often takes a credential: `-p SECRET` or `-pSECRET`.
 //! 4. The password of a login: `-u USER:SECRET`.
+//!
+//! The last two forms also match ordinary settings, which `is_setting` recognizes.
 
 use std::cmp::Reverse;
+use std::net::IpAddr;
 use std::ops::Range;
 
 use super::finder::{HIDDEN, is_sensitive, secrets_from, texts_of};
@@ -169,13 +172,20 @@ fn short_option_start(before: &[&str], word: &str) -> Option<usize> {
 /// Returns whether `value` is a secret if it is given to the short option `letter`. `before` holds
 /// the preceding arguments.
 fn is_secret_value(before: &[&str], letter: char, value: &str) -> bool {
-    // Search all preceding words for the program's name, because it may follow a wrapper such as
-    // `sudo` or the Nagios plugin `negate`.
-    let runs = |program: &str| before.iter().any(|word| file_name(word).starts_with(program));
-    let is_password =
-        PASSWORD_OPTIONS.iter().any(|(program, letters)| letters.contains(letter) && runs(program));
+    is_password_option(before, letter)
+        || (CREDENTIAL_OPTIONS.contains(letter) && !is_harmless(value))
+}
 
-    is_password || (CREDENTIAL_OPTIONS.contains(letter) && !is_harmless(value))
+fn is_password_option(before: &[&str], letter: char) -> bool {
+    PASSWORD_OPTIONS
+        .iter()
+        .any(|(program, letters)| letters.contains(letter) && runs(before, program))
+}
+
+/// Returns whether one of `words` names `program`. The name may follow a wrapper such as `sudo` or
+/// the Nagios plugin `negate`.
+fn runs(words: &[&str], program: &str) -> bool {
+    words.iter().any(|word| file_name(word).starts_with(program))
 }
 
 /// Returns the part of `path` after its last slash.
@@ -208,4 +218,52 @@ fn login_start(previous: &str, word: &str) -> Option<usize> {
     // If there is a slash before the colon, the argument is a path and not `USER:PASSWORD`.
     let colon = word.find(':').filter(|at| !word[..*at].contains('/'))?;
     Some(colon + 1)
+}
+
+/// Returns whether `range`, a suspected secret in the argument `word`, is an ordinary setting: an
+/// option of the JVM, the name of an application, or a port. `before` holds the preceding arguments.
+pub(super) fn is_setting(before: &[&str], word: &str, range: &Range<usize>) -> bool {
+    let suspect = &word[range.clone()];
+    if suspect.contains([' ', '@', '?']) || is_sensitive(suspect) {
+        return false;
+    }
+
+    // Find the short option to which the suspect belongs, and the whole value of that option.
+    let parts = word[..range.end].split(' ').map(|part| part.trim_matches(['"', '\'']));
+    let words: Vec<_> = before.iter().copied().chain(parts).filter(|it| !it.is_empty()).collect();
+    let (option, value) = match words[..] {
+        [.., last] if last.starts_with('-') && last.len() > suspect.len() => {
+            last.split_at_checked(2).unwrap_or_default()
+        }
+        [.., option, value] => (option, value),
+        _ => return false,
+    };
+    if option.chars().any(|letter| is_password_option(&words, letter)) {
+        return false;
+    }
+
+    let is_port = |text: &str| text.parse::<u16>().is_ok();
+    let host = value.rsplit_once(':').filter(|(_, port)| is_port(port)).map(|(host, _)| host);
+    match option {
+        "-X" => runs(&words, "java") || is_jvm_tuning(value),
+        "-A" => runs(&words, "celery") || value.split(['.', ':']).any(|part| part == "app"),
+        "-b" => host.is_some_and(|host| runs(&words, "gunicorn") || is_bind_host(host)),
+        // A container publishes a port as `[ADDRESS:]PORT:PORT`.
+        "-p" | "-a" => {
+            host.is_some_and(|host| host.split(':').all(|it| is_port(it) || is_bind_host(it)))
+        }
+        _ => false,
+    }
+}
+
+/// Returns whether `-X` and `value` form an option such as `-Xmx32m` or `-XX:+UseG1GC`.
+fn is_jvm_tuning(value: &str) -> bool {
+    let size = ["mx", "ms", "mn", "ss"].iter().find_map(|name| value.strip_prefix(name));
+    let digits = size.map(|size| size.trim_end_matches(['k', 'K', 'm', 'M', 'g', 'G']));
+    value.starts_with("X:") || digits.is_some_and(|digits| digits.parse::<u64>().is_ok())
+}
+
+/// Returns whether `host` is an address to listen on, and cannot be the name of a user.
+fn is_bind_host(host: &str) -> bool {
+    matches!(host, "" | "localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }

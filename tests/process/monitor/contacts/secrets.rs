@@ -13,7 +13,7 @@ use std::path::Path;
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::keys::{Secrecy, files};
-use quorate_config::settings::masks::{in_words, masked, restored};
+use quorate_config::settings::masks::{in_words, masked, masked_service, restored};
 
 use super::get;
 use super::{Sender, assert_has, document};
@@ -169,6 +169,39 @@ fn a_password_in_a_short_option_is_masked_and_redacted_but_a_port_or_a_path_is_n
             assert_eq!(restored(&shown, &text), text);
         }
     }
+}
+
+#[test]
+fn a_setting_that_resembles_a_password_is_not_masked() {
+    for (line, masks) in [
+        ("/bin/java -Xmx32m -Xlog:gc", 0),
+        ("/p/start -Xms1G -XX:+UseG1GC -A app -b 0.0.0.0:8000 -b [::]:80 -b:80", 0),
+        ("/bin/python3 -m celery -A shop.tasks worker", 0),
+        ("/bin/gunicorn -b web.example:8000", 0),
+        ("/bin/docker run -p 8080:80 -p 127.0.0.1:81:81", 0),
+        ("/bin/java -Xmx32m -pc4n4ry -Xagent:token=c4n4ry --password -Xmx1g", 3),
+        ("/p/script -A c4n4ry -Xc4n4ry -b user:1234 -a user:1234 -u 10.0.0.1:1234", 5),
+        ("/bin/celery -A shop -b redis://u:c4n4ry@host:6379", 1),
+        ("/p/check_snmp -A app -Xmx32m", 2),
+        ("/bin/redis-cli -a 12:34", 1),
+    ] {
+        for words in [line.split(' ').collect(), vec!["/bin/sh", "-c", line]] {
+            let text = document(&format!("checks: [{{name: a, command: {words:?}}}]"));
+            assert_eq!(restored(&masked(&text), &text), text);
+            for shown in [masked(&text), masked_service(&format!("run: {{command: {words:?}}}"))] {
+                assert_eq!(shown.matches("REDACTED-").count(), masks, "{shown}");
+                assert!(!shown.contains(CANARY), "{shown}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_mask_that_an_earlier_release_gave_a_setting_is_restored() {
+    let with = |option| document(&format!("checks: [{{name: a, command: [/p/a, {option}]}}]"));
+    // A mask depends only on its position.
+    let saved = masked(&with("-Xc4n4ry"));
+    assert_eq!(restored(&saved, &with("-Xmx32m")), with("-Xmx32m"));
 }
 
 #[test]
