@@ -157,9 +157,12 @@ impl Scanner<'_> {
     fn value(&mut self) -> Vec<u8> {
         let mut value = Vec::new();
         let is_for_daemon = self.dialect == Dialect::Daemon;
+        let line = self.line;
+        let mut has_comment = self.is_before_comment();
         self.skip_blanks();
         while !is_for_daemon && let Some(quote) = self.next_of(b"'\"") {
             self.append_quoted(quote, &mut value);
+            has_comment |= self.is_before_comment();
             self.skip_blanks();
         }
 
@@ -184,7 +187,15 @@ impl Scanner<'_> {
             }
             if !BLANKS.contains(&byte) {
                 kept = value.len();
+            } else if self.rest.starts_with(b"#") {
+                has_comment = true;
             }
+        }
+
+        if has_comment {
+            let why = "`#` and the text after it are part of the value; put a comment on a line of \
+                       its own, or the whole value in quotes";
+            self.file.warnings.push((line, why.to_owned()));
         }
         value.truncate(kept);
         value

@@ -10,7 +10,7 @@ fn a_value_is_unquoted_but_never_expanded() {
     for (written, value) in [
         ("", ""),
         ("  two  words\t ", "two  words"),
-        ("$HOME `id` # it's; \"so\"", "$HOME `id` # it's; \"so\""),
+        ("$HOME `id`# it's; \"so\"", "$HOME `id`# it's; \"so\""),
         (r"a\\b\n\ ", r"a\bn "),
         ("one \\\ntwo", "one two"),
         ("' a\\\n\"b '", " a\\\n\"b "),
@@ -55,4 +55,17 @@ fn a_list_of_peers_with_spaces_is_one_value() {
     let file = parse_for_daemon(text.to_vec());
     let list = "a=10.0.0.1, b=10.0.0.2 c=10.0.0.3";
     assert_eq!(file.variables, [("QUORATE_PEERS".to_owned(), list.into())]);
+}
+
+#[test]
+fn a_comment_after_a_value_stays_in_the_value_and_causes_a_warning() {
+    let text =
+        "A=4 # hunter2 # b\nB='x'\t#hunter2\nC= # c\nD=#fff\nE=a#b\nF='a # b'\nG=a\\ #b\n # h\n";
+    let file = parse(text.into());
+
+    let lines: Vec<_> = file.warnings.iter().map(|(line, _)| *line).collect();
+    assert_eq!(lines, [1, 2, 3]);
+    assert_eq!(file.variables[0].1, "4 # hunter2 # b");
+    assert!(!format!("{:?}", file.warnings).contains("hunter2"));
+    assert_eq!(parse_for_daemon(text.into()).warnings, []);
 }
