@@ -109,7 +109,10 @@ pub(super) fn rehearse(user: Option<&str>, program: &str, setup: &ProgramSetup) 
 /// Performs `rehearse` in the helper process, prints the result, and returns the exit code.
 pub(super) fn print_rehearsal(user: &str, program: &str, setup: &str) -> u8 {
     let rehearsal: Rehearsal = setup_from(setup).and_then(|setup| {
-        let warnings = enter(user, program, &setup)?.warnings;
+        let mut warnings = enter(user, program, &setup)?.warnings;
+        if let Some(dir) = &setup.dir {
+            warnings.extend(files::warning_about_dir(dir));
+        }
         if let Some(path) = &setup.log {
             files::check_log(path)?;
         }

@@ -1,8 +1,9 @@
-//! Opens the `env_file` and the `log` of a program, as the current user.
+//! Opens the `env_file` and the `log` of a program, and examines its `dir`, as the current user.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use quorate_config::settings::env_file::{self, EnvFile};
@@ -91,6 +92,31 @@ fn open_without_foreign_links(path: &Path, flags: OFlags) -> io::Result<OwnedFd>
         Err(Errno::LOOP) => Err(refusal()),
         opened => Ok(opened?),
     }
+}
+
+/// Returns a warning if the program runs as root, and another user can put files into its `dir`.
+/// An interpreter may load code from there. This is no error, because `dir` may hold only data.
+pub(super) fn warning_about_dir(dir: &str) -> Option<String> {
+    if !geteuid().is_root() {
+        return None;
+    }
+
+    // `check_owners` accepts a sticky directory such as /tmp, in which others can still add files.
+    let is_shared = |meta: fs::Metadata| {
+        let mode = Mode::from_raw_mode(meta.mode());
+        mode.contains(Mode::WOTH) || (mode.contains(Mode::WGRP) && meta.gid() != 0)
+    };
+    let why = match trusted_path::check_owners(Path::new(dir)) {
+        Err(untrusted) => untrusted.message,
+        Ok(()) if fs::metadata(dir).is_ok_and(is_shared) => {
+            format!("other users can create files in {dir}")
+        }
+        Ok(()) => return None,
+    };
+    Some(format!(
+        "dir: {why}, but the step runs as root, and may load code from there; set `user`, or let \
+         only root write to that directory"
+    ))
 }
 
 /// Returns the error message for `path`, the value of `key`.
