@@ -247,6 +247,16 @@ pub enum MonitorRule {
     /// M28: an outage that began while the nodes' own connection was down is reported with the
     /// reason that the probes give after the connection has returned.
     CurrentReason,
+    /// M25: a voter's reports show that a finding is resolved only after arriving for 30 s.
+    CompleteReports,
+    /// M25: an incident about a finding stays open for as long as a voter among its causes is away.
+    CauseIsAwaited,
+    /// M25: the end of an incident about a finding also waits for the reports of the other voters.
+    EveryVoterIsAwaited,
+    /// M25: the wait for a voter that is not among the causes ends after five minutes.
+    BoundedWait,
+    /// M25: a master that has just started or was cut off does not assume that this wait is over.
+    NewMasterWaits,
     /// M32: contacts are alerted again when an open incident gains a new cause.
     NewCause,
     /// N1: a message is only sent after a majority has stored the delivery attempt.

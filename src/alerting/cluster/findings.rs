@@ -6,7 +6,9 @@
 //!
 //! Every voter tracks how long each finding has lasted, so that these times survive a change of
 //! master. The time of an intermittent finding adds up. A finding only counts as resolved after it
-//! has been absent for a while.
+//! has been absent for a while, and no missing voter can explain its absence.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use quorate_protocol::time::LocalTime;
 use crate::cluster::roster::Roster;
 use crate::cluster::services::{self, OutageCause, ServiceSample};
 use crate::config::{MonitorConfig, Severity};
+use crate::mutant::{MonitorRule, keeps};
 use crate::policy::causes;
 use crate::record::finding_id::FindingId;
 use crate::record::{Incident, IncidentCause, Record, Subject};
@@ -25,6 +28,11 @@ use crate::time::Now;
 
 /// How long a finding must be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
+/// How long a voter's reports must have been arriving before they count as complete. A daemon that
+/// has just started or reconnected needs some time to detect its problems again.
+const COMPLETE_AFTER: Duration = Duration::from_secs(30);
+/// How long the end of an incident waits for the reports of a voter that is not among its causes.
+const AWAITED_MAX: Duration = Duration::from_secs(300);
 /// How long a finding must be absent before its accumulated time is discarded.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 /// How long findings about a voter are ignored after it becomes reachable again. Such findings may
@@ -108,6 +116,11 @@ pub struct FindingTimes {
     /// The voters whose reports about their own problems are available, each with the time at which
     /// its reports became available.
     known: Vec<(Name, LocalTime)>,
+    /// When the reports of each voter were last available, if that was within `AWAITED_MAX`.
+    last_reports: BTreeMap<Name, LocalTime>,
+    /// When each finding was last seen, if that was within `AWAITED_MAX`. The key consists of the
+    /// subject and the key of the cause.
+    last_findings: BTreeMap<(Subject, u64), LocalTime>,
     /// The time of the last sample.
     observed: LocalTime,
     /// When each service last failed on each master, keyed by service and then by master.
@@ -128,16 +141,20 @@ impl FindingTimes {
         }
 
         self.tracked.retain(|it| now.since(it.last_seen) < FORGOTTEN_AFTER);
+        self.last_reports.retain(|_, time| now.since(*time) < AWAITED_MAX);
+        self.last_findings.retain(|_, time| now.since(*time) < AWAITED_MAX);
 
         // `track` overwrites a finding that has the same subject and cause. Iterate in reverse, so
         // that the first such finding in the list wins.
         for sample in sample.findings.into_iter().rev() {
+            self.last_findings.insert((sample.subject.clone(), sample.cause.key), now);
             self.track(sample, now);
         }
 
         let mut known = Vec::new();
         for node in sample.known {
             let since = self.known_since(&node).unwrap_or(now);
+            self.last_reports.insert(node.clone(), now);
             known.push((node, since));
         }
         self.known = known;
@@ -217,10 +234,9 @@ impl FindingTimes {
         recent.map(|it| &it.sample)
     }
 
-    /// Returns whether this node has been receiving the problem reports of `node` for at least
-    /// `ABSENCE_MIN`. Only then does the absence of a finding show that it is resolved.
-    fn has_full_view_of(&self, node: &str) -> bool {
-        self.known_since(node).is_some_and(|since| self.observed.since(since) >= ABSENCE_MIN)
+    /// Returns whether the reports of `node` have been arriving for at least `span`.
+    fn has_reports_for(&self, node: &str, span: Duration) -> bool {
+        self.known_since(node).is_some_and(|since| self.observed.since(since) >= span)
     }
 
     fn known_since(&self, node: &str) -> Option<LocalTime> {
@@ -241,12 +257,10 @@ pub(crate) fn update_incidents(
     // End the incidents whose findings have disappeared, and update the others.
     for open in record.open_incidents_mut() {
         let Subject::Finding(id) = &open.subject else { continue };
-        // Find the node whose reports show whether the problem still exists. It is the node in the
-        // finding's id, or the local node if the id has none.
         let node = FindingId(id).node().unwrap_or(&roster.node);
         if !config.watch.voters.iter().any(|it| **it == *node) {
             open.withdraw(now.wall);
-        } else if times.has_full_view_of(node) && !times.has(&open.subject) {
+        } else if is_resolved(open, config, roster) {
             match service_of(&open.subject) {
                 // Most faults of a service are only visible while the service runs. So end the
                 // incident only after the service has been running for a while.
@@ -254,7 +268,7 @@ pub(crate) fn update_incidents(
                 None => open.ended = Some(now.wall),
             }
         } else {
-            mark_resolved_causes(open, roster);
+            mark_resolved_causes(open, config, roster);
         }
     }
 
@@ -279,6 +293,94 @@ pub(crate) fn update_incidents(
             report(record, roster, tracked, now);
         }
     }
+}
+
+/// Returns whether all findings of `incident` have disappeared, and not merely because the reports
+/// of a voter are missing.
+fn is_resolved(incident: &Incident, config: &MonitorConfig, roster: &Roster) -> bool {
+    let times = &roster.findings;
+    let subject = &incident.subject;
+    if times.has(subject) {
+        return false;
+    }
+
+    // No voter can bring back a finding about a service that was removed.
+    if service_of(subject).is_some_and(|service| !roster.has_service(&service)) {
+        return times.has_reports_for(&roster.node, ABSENCE_MIN);
+    }
+
+    let active_causes = incident.causes.iter().filter(|it| !it.is_over);
+    let mut nodes: Vec<&str> = active_causes.filter_map(|it| it.node.as_deref()).collect();
+    // An incident that an older release has opened lists no causes.
+    if let Subject::Finding(id) = subject {
+        nodes.extend(FindingId(id).node());
+    }
+
+    let is_recent = times.last_findings.keys().any(|(seen, _)| seen == subject);
+    Absence { nodes, is_recent }.is_conclusive(config, roster)
+}
+
+/// The absence of a finding that the contacts were alerted to.
+struct Absence<'a> {
+    /// The nodes that had the problem.
+    nodes: Vec<&'a str>,
+    /// Whether this node has seen the finding within `AWAITED_MAX`.
+    is_recent: bool,
+}
+
+impl Absence<'_> {
+    /// Returns whether the absence shows that the problem is over. A finding also disappears while
+    /// a voter is away that is needed to see it, such as the other end of a dead link.
+    fn is_conclusive(&self, config: &MonitorConfig, roster: &Roster) -> bool {
+        !config.watch.voters.iter().any(|voter| self.awaits(voter, roster))
+    }
+
+    fn awaits(&self, voter: &str, roster: &Roster) -> bool {
+        let times = &roster.findings;
+        let needed = if keeps(MonitorRule::CompleteReports) { COMPLETE_AFTER } else { ABSENCE_MIN };
+        if times.has_reports_for(voter, needed) {
+            return false;
+        }
+        if self.nodes.contains(&voter) && keeps(MonitorRule::CauseIsAwaited) {
+            return true;
+        }
+
+        let is_wait_over = self.has_waited_for(voter, roster) && keeps(MonitorRule::BoundedWait);
+        !is_wait_over && keeps(MonitorRule::EveryVoterIsAwaited)
+    }
+
+    /// Returns whether either the finding or the reports of `voter` have been absent for
+    /// `AWAITED_MAX`. The first limits the wait for a voter that keeps reconnecting. The second
+    /// keeps a voter that is long gone from delaying each recovery.
+    fn has_waited_for(&self, voter: &str, roster: &Roster) -> bool {
+        let times = &roster.findings;
+
+        // This node knows nothing about the time before its start. It may also have been cut off
+        // until its election, so that the voters have had no chance to report.
+        let led_for = roster.lease_held_since().map(|since| times.observed.since(since));
+        let can_tell = times.has_reports_for(&roster.node, AWAITED_MAX)
+            && led_for.is_some_and(|span| span >= COMPLETE_AFTER);
+        if !can_tell && keeps(MonitorRule::NewMasterWaits) {
+            return false;
+        }
+
+        !self.is_recent || !times.last_reports.contains_key(voter)
+    }
+}
+
+/// Returns whether a finding keeps `incident` open, which is about the loss of `voter`.
+pub(super) fn keeps_voter_lost(incident: &Incident, voter: &str, roster: &Roster) -> bool {
+    let times = &roster.findings;
+    if times.has(&incident.subject) {
+        return true;
+    }
+
+    // The incident has causes only if a finding has opened it. A voter that has just returned may
+    // not have detected that problem again yet.
+    let has_new_reports =
+        times.known_since(voter).is_some() && !times.has_reports_for(voter, COMPLETE_AFTER);
+    let has_just_returned = has_new_reports || roster.was_silent_within(voter, COMPLETE_AFTER);
+    !incident.causes.is_empty() && has_just_returned && keeps(MonitorRule::CompleteReports)
 }
 
 /// Returns whether another incident already covers `sample`. An incident about a lost voter or a
@@ -353,15 +455,17 @@ fn open_incident<'a>(
 }
 
 /// Marks the resolved causes of `incident`, and rewrites its text from the remaining causes.
-fn mark_resolved_causes(incident: &mut Incident, roster: &Roster) {
+fn mark_resolved_causes(incident: &mut Incident, config: &MonitorConfig, roster: &Roster) {
     let times = &roster.findings;
     let Some(remaining) = times.recent().find(|it| it.subject == incident.subject) else { return };
 
     let mut has_changed = false;
     for cause in incident.causes.iter_mut().filter(|it| !it.is_over) {
-        // A cause is resolved if no recent finding reports it. But findings are also absent when
-        // the affected node's reports do not arrive, so require that they do (`has_full_view_of`).
-        cause.is_over = times.has_full_view_of(cause.node.as_ref().unwrap_or(&roster.node))
+        let absence = Absence {
+            nodes: cause.node.as_deref().into_iter().collect(),
+            is_recent: times.last_findings.contains_key(&(incident.subject.clone(), cause.key)),
+        };
+        cause.is_over = absence.is_conclusive(config, roster)
             && !times.recent().any(|it| it.matches(&incident.subject, cause));
         has_changed |= cause.is_over;
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
-use crate::cluster::blackout;
 use crate::cluster::roster::{KnownVoter, Roster};
+use crate::cluster::{blackout, findings};
 use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
 use crate::policy::silences;
@@ -93,8 +93,8 @@ impl VoterTracker {
             // Keep the incident open in two cases, even if the voter is reachable again:
             // - It is a former master that may still hold resources such as an address (`holders`).
             // - A finding reports that it cannot take part in the cluster.
-            let is_lost =
-                self.roster.holders.contains(name) || self.roster.findings.has(&open.subject);
+            let is_lost = self.roster.holders.contains(name)
+                || findings::keeps_voter_lost(open, name, &self.roster);
             if is_back && !is_lost {
                 open.ended = Some(now.wall);
             }

@@ -5,6 +5,8 @@
 //! seconds and returns the notices of that time. Node 0 is the initial master. By default, a lost
 //! voter is reported after 30 s, or after the reboot delay of 600 s if it has stopped cleanly.
 
+mod recoveries;
+
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, shows};
