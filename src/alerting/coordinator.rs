@@ -35,9 +35,9 @@ use crate::config::{CheckPolicy, MonitorConfig};
 use crate::message::{ContactMessage, Receipt};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::ReportTable;
-use crate::record::{REASON_OMITTED, Record, SendAttempt};
+use crate::record::{REASON_OMITTED, Record, SendAttempt, Subject};
 use crate::sending::dispatch::{Dispatcher, PermitRequest};
-use crate::sending::{cuts, delivery, dispatch, notify, outcome};
+use crate::sending::{cuts, delivery, dispatch, notify, outcome, reasons};
 use crate::time::Now;
 
 /// How long proposals may remain uncommitted before the master is considered unable to send alerts.
@@ -171,6 +171,7 @@ impl Coordinator {
         notify::add_recipients(record, config, windows, now.wall);
         cuts::merge_sides(record, now.wall);
         self.dispatcher.update_senders(&self.voters, reports, roster, now);
+        let earlier: Vec<_> = record.attempts().map(|(.., attempt)| attempt.id).collect();
         self.dispatcher.step(record, config, windows, now);
         self.all_contacts_fail = are_all_contacts_failing(record, config);
 
@@ -178,6 +179,31 @@ impl Coordinator {
         notify::prune(record, config);
         if !config.keeps_record() && record.incidents.is_empty() {
             *record = Record::default();
+        }
+
+        self.renew_reasons(&reasons::to_renew(&self.draft, &earlier, now.wall), now);
+    }
+
+    /// Gives the incidents with these `numbers` their present reason, if that is known (N5).
+    fn renew_reasons(&mut self, numbers: &BTreeSet<u64>, now: Now) {
+        let Record { incidents, contacts, watch, .. } = &mut self.draft;
+        let roster = &self.voter_tracker.roster;
+
+        for incident in incidents.iter_mut().filter(|it| numbers.contains(&it.number)) {
+            match incident.subject.clone() {
+                Subject::Check(..) | Subject::Unwatched(..) => self.tracker.renew_reason(incident),
+                Subject::Node(name) => self.voter_tracker.renew_reason(incident, &name, watch, now),
+                Subject::Finding(_) => findings::renew_reason(incident, roster),
+                Subject::Service(_) => {}
+                Subject::Contact(name) => {
+                    let contact = contacts.iter().find(|it| it.name == name);
+                    if let Some(failures) = contact.and_then(|it| it.failures.as_ref()) {
+                        incident.reason = failures.reason.clone();
+                    }
+                }
+                // Each run of a job renews its reason. The other two cause no reminders.
+                Subject::Job(_) | Subject::Failover | Subject::Quorum(_) => {}
+            }
         }
     }
 

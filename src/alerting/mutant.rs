@@ -283,6 +283,10 @@ pub enum MonitorRule {
     Escalation,
     /// N5: an acknowledged incident causes no reminders or escalations.
     Acknowledgement,
+    /// N5: a reminder or a late alert has the present reason of its incident.
+    PresentReason,
+    /// N5: a reason is renewed only in the commit that begins an attempt to send it.
+    ReasonSharesCommit,
     /// N5: nothing is sent about a silenced check.
     Silences,
     /// N6: the master only sends heartbeats to the dead man's switch while it can commit.

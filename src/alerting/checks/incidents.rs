@@ -44,6 +44,7 @@ mod lifecycle;
 mod unmonitored;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -63,7 +64,7 @@ use crate::record::identity::Renames;
 use crate::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::time::Now;
 
-use lifecycle::{SubjectVotes, continue_incident, open_incident, unless_up};
+use lifecycle::{SubjectVotes, continue_incident, open_incident, present_reason, unless_up};
 
 /// The state that the master keeps in memory to evaluate checks, in addition to the replicated
 /// record.
@@ -81,6 +82,9 @@ pub(crate) struct IncidentTracker {
     postponed: BTreeSet<Name>,
     /// The subjects that no node currently sees up (M11, M12).
     unseen: UnseenTargets,
+    /// The reasons that the last pass has found for the open incidents, by incident number. They
+    /// enter the record only through `renew_reason`.
+    present_reasons: BTreeMap<u64, Arc<str>>,
     warnings: WarningTracker,
     pub(crate) beats: Beats,
 }
@@ -187,6 +191,7 @@ impl IncidentTracker {
             decided: BTreeMap::new(),
             unseen: UnseenTargets::default(),
             postponed: BTreeSet::new(),
+            present_reasons: BTreeMap::new(),
             warnings: WarningTracker::default(),
             beats: Beats::new(now),
         }
@@ -242,6 +247,7 @@ impl IncidentTracker {
         let mut checks: Vec<_> = config.checks.iter().collect();
         checks.sort_by_key(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
         self.postponed.clear();
+        self.present_reasons.clear();
         for (name, check) in checks {
             for subject in Subject::all_of(name, check) {
                 dependencies::note_success(record, &evidence, &self.beats, &subject, check, now);
@@ -253,6 +259,15 @@ impl IncidentTracker {
         }
 
         record.isolated = isolated;
+    }
+
+    /// Gives `incident` the reason that the last pass has found for it, if any.
+    pub(crate) fn renew_reason(&self, incident: &mut Incident) {
+        let Some(reason) = self.present_reasons.get(&incident.number) else { return };
+        if incident.is_warning {
+            spreading::remember_causes(incident);
+        }
+        incident.reason = Arc::clone(reason);
     }
 
     /// Evaluates one subject, and opens and ends its incidents.
@@ -286,6 +301,10 @@ impl IncidentTracker {
             let state = &record.states[subject];
             if let Some(&index) = open.indices.get(subject) {
                 continue_incident(record, config, index, votes, is_planned, now);
+                let incident = &record.incidents[index];
+                if let Some(reason) = present_reason(incident, &record.states[subject], votes) {
+                    self.present_reasons.insert(incident.number, reason);
+                }
             } else if state.has_problem(votes.is_warning) && open.room > 0 {
                 open.room -= 1;
                 let is_flapping = flapping::is_flapping(state, votes.is_warning);
@@ -311,7 +330,10 @@ impl IncidentTracker {
         let is_unwatched = unwatched::is_unwatched(record, subject);
 
         if let Some(&index) = pass.outages.indices.get(&unwatched_subject) {
-            if !is_unwatched {
+            if is_unwatched {
+                let reason = unwatched::reason(&evidence, name, check, subject.nodes(check));
+                self.present_reasons.insert(record.incidents[index].number, reason);
+            } else {
                 record.incidents[index].ended = Some(now.wall);
             }
             return;

@@ -76,14 +76,36 @@ pub(super) fn update_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: 
             continue;
         }
 
-        // Remember the causes that the incident's text already lists, as well as the new ones. A
-        // remembered cause does not trigger another alert if it disappears and comes back.
-        for cause in current_causes.into_iter().chain(new_causes) {
+        remember_causes(incident);
+        for cause in new_causes {
             add_cause(incident, cause);
         }
         incident.reason = reason.into();
         schedule_reminder(incident, now);
     }
+}
+
+/// Remembers the causes that the text of a warning lists, before that text is replaced. A remembered
+/// cause does not trigger another alert if it disappears and comes back.
+pub(super) fn remember_causes(incident: &mut Incident) {
+    for cause in causes_in(&incident.reason) {
+        add_cause(incident, cause);
+    }
+}
+
+/// Returns the present text of an open warning.
+///
+/// A text with a new cause is left to `update_warning`, which alerts all contacts. In a routine
+/// reminder, the cause would reach only some of them, and would no longer count as new.
+pub(super) fn present_warning<'a>(incident: &Incident, ballot: &Ballot<'a>) -> Option<&'a str> {
+    let listed = causes_in(&incident.reason);
+    let is_known =
+        |cause: &IncidentCause| listed.contains(cause) || incident.causes.contains(cause);
+    let is_full = incident.causes.len() >= CAUSES_MAX;
+
+    let warnings = ballot.reports.iter().filter(|report| report.outcome().is_up());
+    let mut reasons = warnings.map(|report| report.observation.result.reason.as_str());
+    reasons.find(|reason| is_full || causes_in(reason).iter().all(is_known))
 }
 
 /// Splits the `reason` of a probe result into the warnings that it lists.

@@ -177,7 +177,12 @@ pub(super) fn are_nodes_away(
 }
 
 /// Returns a message that explains why the reports of `nodes` give no verdict on the check.
-fn reason(evidence: &Evidence<'_>, name: &Name, check: &CheckPolicy, nodes: &[Name]) -> Arc<str> {
+pub(super) fn reason(
+    evidence: &Evidence<'_>,
+    name: &Name,
+    check: &CheckPolicy,
+    nodes: &[Name],
+) -> Arc<str> {
     let nodes: Vec<_> = nodes.iter().filter(|it| evidence.has_vote(name, it)).cloned().collect();
     let reports: Vec<_> = evidence
         .reports

@@ -475,6 +475,19 @@ fn mark_resolved_causes(incident: &mut Incident, config: &MonitorConfig, roster:
     }
 }
 
+/// Rewrites the text of `incident` from its present findings, if it has any.
+pub(crate) fn renew_reason(incident: &mut Incident, roster: &Roster) {
+    let times = &roster.findings;
+    let present = times.tracked.iter().filter(|it| it.last_seen == times.observed);
+    let own = present.map(|it| &it.sample).filter(|it| it.subject == incident.subject);
+
+    // Prefer a root cause, and among those the one that the text already begins with.
+    let first = own.max_by_key(|it| (it.is_cause, incident.reason.starts_with(&*it.reason)));
+    if let Some(first) = first {
+        describe(incident, first, times);
+    }
+}
+
 /// Sets the title, advice and reason of `incident` from `first`, and appends the incident's other
 /// causes to the reason.
 fn describe(incident: &mut Incident, first: &FindingSample, times: &FindingTimes) {

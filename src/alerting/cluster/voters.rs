@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
-use quorate_protocol::time::LocalTime;
+use quorate_protocol::time::{LocalTime, WallTime};
 
 use crate::cluster::roster::{KnownVoter, Roster};
 use crate::cluster::{blackout, findings};
@@ -16,7 +16,7 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::policy::silences;
 use crate::probing::reports::SILENT_AFTER;
 use crate::record::watch::WatchRecord;
-use crate::record::{Record, Subject, WHOLE_CLUSTER};
+use crate::record::{Incident, Record, Subject, WHOLE_CLUSTER};
 use crate::time::{Now, in_words};
 
 /// The shortest period without a master that is recorded. A shorter gap is an ordinary failover.
@@ -46,6 +46,12 @@ enum BlackoutCheck {
     Pending,
     /// The master has checked for a blackout, or does not need to.
     Done,
+}
+
+/// The text of an incident about a voter.
+struct Explanation {
+    reason: String,
+    advice: String,
 }
 
 impl VoterTracker {
@@ -189,7 +195,7 @@ impl VoterTracker {
             // This voter is a former master that has not released its resources, such as an
             // address. They may be active on two nodes at once. That is more dangerous than any
             // other fault of a voter, so report it without the usual delay.
-            self.report_holder(record, voter, master, now);
+            self.report(record, voter, self.explain_holder(voter, master), now.wall, now);
             return;
         }
 
@@ -210,8 +216,54 @@ impl VoterTracker {
         // in maintenance. Report such a voter only if its absence has left services down.
         let is_excused = voter.is_excused && keeps(MonitorRule::Standby);
         if !is_excused || self.is_outage_during_maintenance(&record.watch, voter) {
-            self.report_silence(record, voter, now);
+            let since = absent_since(&record.watch, voter, now);
+            let explanation = self.explain_silence(&record.watch, voter, now.wall.since(since));
+            self.report(record, voter, explanation, since, now);
         }
+    }
+
+    /// Opens the incident about `voter`, whose problem began at `since`.
+    fn report(
+        &self,
+        record: &mut Record,
+        voter: &KnownVoter,
+        Explanation { reason, advice }: Explanation,
+        since: WallTime,
+        now: Now,
+    ) {
+        let subject = Subject::Node(voter.name.clone());
+        let incident = record.begin_incident(subject, reason.into(), now.wall);
+        incident.since = since;
+        incident.seen_by = vec![self.roster.node.clone()];
+        incident.advice = Some(advice.into());
+    }
+
+    /// Rewrites the text of `incident` from the present state of the voter `name`.
+    pub(crate) fn renew_reason(
+        &self,
+        incident: &mut Incident,
+        name: &Name,
+        watch: &WatchRecord,
+        now: Now,
+    ) {
+        let roster = &self.roster;
+        let Explanation { reason, advice } = match (roster.voter(name), &roster.master) {
+            (Some(voter), Some(master)) if roster.holders.contains(name) => {
+                self.explain_holder(voter, master)
+            }
+            (Some(voter), _) if voter.is_silent() && !roster.findings.has(&incident.subject) => {
+                // If this daemon has never reached the voter, the absence began before its start.
+                let since = match voter.last_heard {
+                    Some(_) => absent_since(watch, voter, now),
+                    None => incident.since,
+                };
+                self.explain_silence(watch, voter, now.wall.since(since))
+            }
+            _ => return findings::renew_reason(incident, roster),
+        };
+
+        incident.reason = reason.into();
+        incident.advice = Some(advice.into());
     }
 
     fn has_been_silent_for(&self, voter: &KnownVoter, delay: Duration, now: Now) -> bool {
@@ -230,8 +282,8 @@ impl VoterTracker {
         !watch.stopped.contains_key(&voter.name) && self.roster.has_lost_services_with(voter)
     }
 
-    /// Opens the incident about a former master that may still hold a resource.
-    fn report_holder(&self, record: &mut Record, voter: &KnownVoter, master: &Name, now: Now) {
+    /// Returns the text about a former master that may still hold a resource.
+    fn explain_holder(&self, voter: &KnownVoter, master: &Name) -> Explanation {
         let name = &voter.name;
         let reason = if voter.is_silent() {
             let remaining = self.describe_remaining_voters();
@@ -249,19 +301,21 @@ impl VoterTracker {
             format!("read the log of {name}; or clean up by hand, then {confirm}")
         };
 
-        let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
-        incident.advice = Some(advice.into());
-        incident.seen_by = vec![self.roster.node.clone()];
+        Explanation { reason, advice }
     }
 
-    /// Opens the incident about a voter that does not respond.
-    fn report_silence(&self, record: &mut Record, voter: &KnownVoter, now: Now) {
+    /// Returns the text about a voter that has not responded for `span`.
+    fn explain_silence(
+        &self,
+        watch: &WatchRecord,
+        voter: &KnownVoter,
+        span: Duration,
+    ) -> Explanation {
         let name = &voter.name;
-        let stopped = record.watch.stopped.get(name).copied();
-        let is_outage = self.is_outage_during_maintenance(&record.watch, voter);
-        let since = stopped.unwrap_or(now.wall_at(voter.silent_since()));
+        let stopped = watch.stopped.get(name);
+        let is_outage = self.is_outage_during_maintenance(watch, voter);
 
-        let span = in_words(now.wall.since(since));
+        let span = in_words(span);
         let symptom = match stopped {
             Some(_) => format!("its daemon was stopped {span} ago"),
             None => format!("no response for {span}"),
@@ -283,10 +337,7 @@ impl VoterTracker {
             format!("check the power and the network of {name}, and that quorate runs there")
         };
 
-        let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
-        incident.since = since;
-        incident.seen_by = vec![self.roster.node.clone()];
-        incident.advice = Some(advice.into());
+        Explanation { reason, advice }
     }
 
     /// Returns a text that states how many voters are left, and how many more failures would stop
@@ -342,6 +393,11 @@ impl VoterTracker {
             incident.add_recipients_of_ended(config, now.wall);
         }
     }
+}
+
+/// Returns when an unreachable voter stopped cleanly, or else when it last responded.
+fn absent_since(watch: &WatchRecord, voter: &KnownVoter, now: Now) -> WallTime {
+    watch.stopped.get(&voter.name).copied().unwrap_or(now.wall_at(voter.silent_since()))
 }
 
 /// Returns whether an unreachable voter is still within the time allowed for a reboot.

@@ -73,6 +73,7 @@
 //!   contact, unless it is the beginning of an incident.
 
 pub(crate) mod notify;
+pub(crate) mod reasons;
 pub(crate) mod cuts;
 pub mod delivery;
 pub mod dispatch;

@@ -6,6 +6,7 @@
 //! voter is reported after 30 s, or after the reboot delay of 600 s if it has stopped cleanly.
 
 mod recoveries;
+mod reminders;
 
 use std::time::Duration;
 

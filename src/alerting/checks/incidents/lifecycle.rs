@@ -89,6 +89,21 @@ fn incident_reason(state: &SubjectState, check: &CheckPolicy, ballot: &Ballot<'_
     }
 }
 
+/// Returns the reason that the probes now give for the open `incident`, if they give any.
+pub(super) fn present_reason(
+    incident: &Incident,
+    state: &SubjectState,
+    votes: SubjectVotes<'_>,
+) -> Option<Arc<str>> {
+    if votes.is_warning {
+        return spreading::present_warning(incident, votes.ballot).map(Arc::from);
+    }
+    if votes.ballot.reports.is_empty() {
+        return None;
+    }
+    Some(incident_reason(state, votes.check, votes.ballot))
+}
+
 /// Returns when the first probe of the current outage failed, or `None` for a warning.
 fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
     if votes.is_warning {
@@ -202,7 +217,7 @@ pub(super) fn continue_incident(
 /// Returns whether the reason of `incident` may describe a failure of the nodes' own connection.
 /// Without an uplink check, the only sign of such a failure is that the alert cannot be delivered.
 ///
-/// Other incidents keep their first reason, because each change costs a commit.
+/// Other incidents keep their reason until a reminder, because each change costs a commit.
 fn may_have_reason_of_line(incident: &Incident) -> bool {
     // Restoring an omitted reason would make the record too large again.
     if *incident.reason == *REASON_OMITTED {
