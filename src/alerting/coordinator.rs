@@ -194,7 +194,7 @@ impl Coordinator {
                 Subject::Check(..) | Subject::Unwatched(..) => self.tracker.renew_reason(incident),
                 Subject::Node(name) => self.voter_tracker.renew_reason(incident, &name, watch, now),
                 Subject::Finding(_) => findings::renew_reason(incident, roster),
-                Subject::Service(_) => {}
+                Subject::Service(name) => services::renew_reason(incident, &name, roster),
                 Subject::Contact(name) => {
                     let contact = contacts.iter().find(|it| it.name == name);
                     if let Some(failures) = contact.and_then(|it| it.failures.as_ref()) {

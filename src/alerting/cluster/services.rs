@@ -276,6 +276,24 @@ fn open_if_due(
         began = began.min(off_since);
     }
 
+    let incident = record.begin_incident(subject, reason.into(), now.wall);
+    incident.since = began;
+    incident.seen_by = vec![roster.node.clone()];
+    describe(incident, service, reason, roster);
+}
+
+/// Rewrites the text of `incident` if the service `name` is down. During another attempt to start
+/// the service, the recorded reason is more useful than the present state.
+pub(crate) fn renew_reason(incident: &mut Incident, name: &Name, roster: &Roster) {
+    if let Some(service) = roster.service(name)
+        && let ServiceCondition::Down(reason) = &service.sample.condition
+    {
+        describe(incident, &service.sample, reason, roster);
+    }
+}
+
+/// Sets the reason and the advice of `incident`, which is about an outage of `service`.
+fn describe(incident: &mut Incident, service: &ServiceSample, reason: &str, roster: &Roster) {
     // Only the lease holder runs this code, so `roster.master` normally names this node. If it is
     // `None` outside a handover, a local problem keeps this node from running services. Include
     // that problem in the alert.
@@ -298,10 +316,8 @@ fn open_if_due(
         format!("if that lasts, read the log of the service runner on {}", roster.node)
     };
 
-    let incident = record.begin_incident(subject, reason.into(), now.wall);
-    incident.since = began;
+    incident.reason = reason.into();
     incident.advice = Some(advice.into());
-    incident.seen_by = vec![roster.node.clone()];
 }
 
 /// Returns the latest sample of the service `name`, if that service is down.

@@ -163,3 +163,15 @@ fn a_reminder_about_a_failing_contact_has_its_last_failure() {
         assert_ne!(reasons[0], reasons[1]);
     });
 }
+
+#[test]
+fn a_reminder_about_a_service_has_its_last_failure() {
+    shows(&[MonitorRule::PresentReason], || {
+        let mut world = reminding(3);
+        for why in ["its program is missing", "it has exited"] {
+            observe_web(&mut world, &ServiceCondition::Down(why.into()));
+            assert_eq!(world.notices_during(100).len(), 1);
+            assert_eq!(world.last_reason(), why);
+        }
+    });
+}
