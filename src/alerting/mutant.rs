@@ -223,6 +223,8 @@ pub enum MonitorRule {
     /// M31: if the target runs on one of the nodes, that node's successful probe is also ignored
     /// while the other nodes connect, but get no response or a wrong one.
     UnservedIsShutOut,
+    /// M31: an outage includes the time in which the target's host outvoted the failing nodes.
+    OutvotedFailureCounts,
     /// M31: if the target runs on one of the nodes, that node's successful probe counts while the
     /// other nodes cannot resolve the target's name.
     OnlyShutOut,

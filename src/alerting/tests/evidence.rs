@@ -329,6 +329,40 @@ fn a_target_that_serves_only_its_host_is_down_after_two_minutes() {
 
 /// M31
 #[test]
+fn a_hang_that_the_host_has_outvoted_is_dated_from_its_first_failed_probe() {
+    shows(&[MonitorRule::OutvotedFailureCounts], || {
+        let mut world = hosted_by_node_0(1);
+        let began = world.second;
+        world.targets[0].hangs = true;
+        world.targets[0].hidden_from = vec![1];
+        world.run_for(200);
+
+        let outage = &world.committed.incidents[0];
+        assert!((true_time(began)..=true_time(began + 33)).contains(&outage.began()), "{outage:?}");
+    });
+}
+
+/// M31
+#[test]
+fn an_earlier_ban_of_one_node_does_not_date_an_outage_that_spares_the_host() {
+    for (nodes, banned_for) in [(3, 60), (3, 1000), (4, 20), (4, 1000)] {
+        let mut world = settled(nodes, config(nodes, 1, 1));
+        world.targets[0].host = Some(0);
+        world.targets[0].hangs = true;
+        world.targets[0].hidden_from = vec![1];
+        world.run_for(banned_for);
+
+        let began = world.second;
+        world.targets[0].hidden_from = vec![1, 2];
+        world.run_for(200);
+
+        let outage = &world.committed.incidents[0];
+        assert!((true_time(began)..=true_time(began + 4)).contains(&outage.began()), "{outage:?}");
+    }
+}
+
+/// M31
+#[test]
 fn a_daily_check_that_only_its_host_passes_is_probed_once_more_after_two_minutes() {
     for (rejected_nodes, notices) in [(vec![1], &["t0000 down"][..]), (vec![], &[])] {
         let mut config = config(2, 1, 1);

@@ -30,6 +30,8 @@ use crate::checks::beats;
 use crate::checks::{flapping, spreading, uplink};
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
+use crate::probing::reports::UNSERVED_AFTER;
+use crate::probing::schedule::FAILING_INTERVAL;
 use crate::record::{CheckState, Incident, REASON_OMITTED, Record, Subject, SubjectState};
 
 /// The votes on either the outage or the warning of a subject.
@@ -111,7 +113,17 @@ fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
     }
 
     let state = &record.states[votes.subject];
-    let noticed = state.unreachable_since.or(state.changes.last().copied())?;
+    let mut noticed = state.unreachable_since.or(state.changes.last().copied())?;
+    let failures = votes.ballot.reports.iter().map(|report| report.observation.since);
+
+    // The node that hosts the target outvotes the others until their first probe after
+    // `UNSERVED_AFTER` (M31). Deduct that wait, which began with the failure of the last node.
+    if votes.ballot.host.is_some()
+        && let Some(latest) = failures.clone().max()
+        && keeps(MonitorRule::OutvotedFailureCounts)
+    {
+        noticed = latest.clamp(noticed.before(UNSERVED_AFTER + FAILING_INTERVAL), noticed);
+    }
 
     // Ignore failures that began before `earliest`. An outage is declared (`noticed`) at most two
     // `confirmation_time`s after it begins: one for the first node to confirm it, and one for the
@@ -125,7 +137,6 @@ fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
         record.incidents.iter().filter(|it| it.subject == *votes.subject && !it.is_warning);
     let recovered = earlier.filter_map(|it| it.recovered.or(it.ended)).max();
 
-    let failures = votes.ballot.reports.iter().map(|report| report.observation.since);
     failures
         .chain(state.unreachable_since)
         .filter(|failed| *failed >= earliest && recovered.is_none_or(|it| *failed >= it))
