@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize, Serializer};
 pub const DETAIL_BYTES_MAX: usize = 1024;
 /// The maximum number of measurements per probe.
 pub const MEASUREMENTS_MAX: usize = 24;
+/// The maximum number of failed tries in an observation.
+pub const FAILED_TRIES_MAX: usize = 10;
 /// Separates the individual warnings in the `reason` of a result. The master splits the `reason`s
 /// from all nodes at this string, and those nodes may run other releases. So the string is part of
 /// the wire protocol.
@@ -190,4 +192,24 @@ pub struct Observation {
     pub confirmed: LocalTime,
     /// When the first probe with this outcome began. This wall clock time is shown to users.
     pub since: WallTime,
+    /// The failed tries between the previous observation and this one, oldest first. Releases up to
+    /// 1.1.0 omit and ignore this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_tries: Vec<FailedTry>,
+}
+
+/// A probe that failed, and was repeated for confirmation. It is shown to users, but is no vote (M2).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FailedTry {
+    /// When the probe began, on the probing node's monotonic clock.
+    pub probed: LocalTime,
+    pub reason: String,
+    pub latency_us: u64,
+}
+
+impl FailedTry {
+    /// Creates a failed try whose reason is truncated and has no control characters (N7).
+    pub(crate) fn new(probed: LocalTime, reason: &str, latency_us: u64) -> Self {
+        Self { probed, reason: one_line(reason, REASON_BYTES_MAX), latency_us }
+    }
 }

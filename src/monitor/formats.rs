@@ -143,6 +143,10 @@ pub struct CheckDetailReport {
     /// begins anew when the queried daemon starts, and when the check is edited.
     #[serde(default)]
     pub recent_probes: Vec<RecentProbeReport>,
+    /// The last ten probes that failed and were repeated, newest first. By themselves, they cause
+    /// no alert and no downtime. The list has the same nodes and lifetime as `recent_probes`.
+    #[serde(default)]
+    pub failed_tries: Vec<RecentProbeReport>,
     /// The latest failure that any node has reported since the queried daemon started, or null.
     pub last_failure: Option<ProbeReport>,
     /// The open and recent incidents of the check, newest first.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::ClockSample;
 use crate::config::{CHECKS_MAX, CheckPolicy, NAME_BYTES_MAX};
 use crate::mutant::{MonitorRule, keeps};
-use crate::observation::{Observation, ProbeOutcome, ProbeResult};
+use crate::observation::{FAILED_TRIES_MAX, FailedTry, Observation, ProbeOutcome, ProbeResult};
 
 /// The maximum time between two batches from a node. A node sends an empty batch if it has nothing
 /// to report.
@@ -52,6 +52,10 @@ impl ObservationBatch {
         self.observations.retain(|(name, _)| name.len() <= NAME_BYTES_MAX);
         for (_, observation) in &mut self.observations {
             observation.result = Arc::new(ProbeResult::clone(&observation.result).bounded());
+            observation.failed_tries.truncate(FAILED_TRIES_MAX);
+            for failed in &mut observation.failed_tries {
+                *failed = FailedTry::new(failed.probed, &failed.reason, failed.latency_us);
+            }
         }
         self
     }

@@ -14,7 +14,7 @@ use quorate_protocol::time::{LocalTime, WallTime, as_ms};
 use crate::config::CheckPolicy;
 use crate::hash::stable_hash;
 use crate::mutant::{MonitorRule, keeps};
-use crate::observation::{Observation, ProbeOutcome, ProbeResult};
+use crate::observation::{FAILED_TRIES_MAX, FailedTry, Observation, ProbeOutcome, ProbeResult};
 use crate::probing::reports::{SILENT_AFTER, UNSERVED_AFTER};
 use crate::time::Now;
 
@@ -62,6 +62,8 @@ pub struct ProbeSchedule {
     /// The number of probes that have finished since the last confirmed result, whatever their
     /// outcomes. (`streak` counts only consecutive probes with the same outcome.)
     unconfirmed: u32,
+    /// The latest failures among those probes, which the next observation carries.
+    failed_tries: Vec<FailedTry>,
     /// The latest confirmed result, which this node reports to the other nodes.
     confirmed: Option<Observation>,
     /// When to compare a changed outcome with the master's verdict. `None` once that is done.
@@ -90,6 +92,7 @@ impl ProbeSchedule {
             streak: None,
             streak_began: WallTime(0),
             unconfirmed: 0,
+            failed_tries: Vec::new(),
             confirmed: None,
             verdict_due: None,
         })
@@ -236,6 +239,13 @@ impl ProbeSchedule {
         if supporting < results_needed(check, before, outcome) {
             self.streak = Some(Streak { outcome, length: streak_length });
             self.next = Some(now.local.after(check.confirm));
+            if outcome == ProbeOutcome::Down {
+                if self.failed_tries.len() == FAILED_TRIES_MAX {
+                    self.failed_tries.remove(0);
+                }
+                let failed = FailedTry::new(began.local, &result.reason, result.latency_us);
+                self.failed_tries.push(failed);
+            }
             return None;
         }
 
@@ -266,7 +276,9 @@ impl ProbeSchedule {
 
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
-        self.confirmed = Some(Observation { result, probed: began.local, confirmed, since });
+        let failed_tries = std::mem::take(&mut self.failed_tries);
+        self.confirmed =
+            Some(Observation { result, probed: began.local, confirmed, since, failed_tries });
         if before != Some(outcome) {
             let is_vote = outcome != ProbeOutcome::Error;
             self.verdict_due = is_vote.then(|| now.local.after(VERDICT_WITHIN));

@@ -14,8 +14,8 @@ use quorate_config::wire::words::Word;
 
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
-    NoticeReport, ProbeReport, ProbesReport, ReportedOutcome, ReportedSeverity, ReportedState,
-    SilenceReport, UptimesReport,
+    NoticeReport, ProbeReport, ProbesReport, RecentProbeReport, ReportedOutcome, ReportedSeverity,
+    ReportedState, SilenceReport, UptimesReport,
 };
 
 const NO_CHECKS: &str = "There are no checks. Add one: quorate check add NAME http=URL\n";
@@ -91,6 +91,7 @@ impl Printable for CheckDetailReport {
 
         text += &states(&self.states, style);
         text += &probes("node", &self.probes, style);
+        text += &failed_tries(&self.failed_tries, style);
         if let Some(ProbeReport { node, since: Some(since), reason, detail, .. }) =
             &self.last_failure
         {
@@ -273,6 +274,15 @@ fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
         let note = if *no_vote { " (no vote: it has never reached the target)" } else { "" };
         let result = format!("{reason}{note}");
         table.add(&[node, outcome, &latency, &result], tone_of_outcome(outcome), "");
+    }
+    table.text()
+}
+
+/// Renders a table of the probes that failed and were repeated.
+fn failed_tries(tries: &[RecentProbeReport], style: Style) -> String {
+    let mut table = TextTable::new(&["node", "failed try", "latency", "result"], style);
+    for RecentProbeReport { time, node, reason, latency_us, .. } in tries {
+        table.add(&[node, time, &cell(*latency_us, round_trip), reason], Tone::Warn, "");
     }
     table.text()
 }

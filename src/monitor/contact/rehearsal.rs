@@ -160,6 +160,7 @@ fn batch(check: &Name, result: ProbeResult, now: Now) -> ObservationBatch {
         probed: now.local,
         confirmed: now.local,
         since: now.wall,
+        failed_tries: Vec::new(),
     };
     let observations = vec![(check.clone(), observation)];
     ObservationBatch { revision: 0, sent: now.local, clock: None, observations }

@@ -228,13 +228,17 @@ impl Prober {
         let observations = vec![(name.clone(), observation.clone())];
         let batch = ObservationBatch { revision, sent: now.local, clock: None, observations };
         let is_change = !self.monitor.receive(&self.monitor.node, batch).is_empty();
+        let has_failed_tries = !observation.failed_tries.is_empty();
         links.publish(name, observation);
 
+        // Send a changed outcome at once, without waiting for the next batch. Failed tries cannot
+        // wait either, because a batch has only the latest result.
+        if is_change || has_failed_tries {
+            links.flush();
+        }
         if !is_change {
             return false;
         }
-        // Send a changed outcome at once, without waiting for the next batch.
-        links.flush();
 
         match result.outcome {
             ProbeOutcome::Down | ProbeOutcome::Warning => {

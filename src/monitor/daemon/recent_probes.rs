@@ -2,12 +2,15 @@
 //!
 //! The results are copied from the `ReportTable`, which holds only the latest one of each node. So
 //! they are confirmed results (M2), and cause no further traffic. They are never written to disk.
+//!
+//! A result also brings the failed tries that preceded it. These have a list of their own, so that
+//! later successes do not displace them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_alerting::observation::{FailedTry, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::{NodeReport, ReportTable};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
@@ -20,6 +23,13 @@ const RESULTS_MAX: usize = 10;
 #[derive(Default)]
 pub(super) struct RecentProbes {
     checks: BTreeMap<Name, Vec<NodeResults>>,
+}
+
+/// The two lists that are kept for a check.
+#[derive(Clone, Copy)]
+pub(super) enum ProbeList {
+    Confirmed,
+    FailedTries,
 }
 
 /// The part of a probe result that is kept.
@@ -41,6 +51,8 @@ struct NodeResults {
     newest: Option<LocalTime>,
     /// The results, newest first.
     results: VecDeque<RecentProbe>,
+    /// The failed tries, newest first.
+    failed_tries: VecDeque<RecentProbe>,
 }
 
 impl RecentProbes {
@@ -71,9 +83,20 @@ impl RecentProbes {
     }
 
     /// Returns the latest results of the check `name` from any of `nodes`, newest first.
-    pub(super) fn list(&self, name: &str, nodes: &[&Name]) -> Vec<(Name, RecentProbe)> {
+    pub(super) fn list(
+        &self,
+        which: ProbeList,
+        name: &str,
+        nodes: &[&Name],
+    ) -> Vec<(Name, RecentProbe)> {
         let mut list = Vec::new();
-        for NodeResults { node, results, .. } in self.checks.get(name).into_iter().flatten() {
+        for NodeResults { node, results, failed_tries, .. } in
+            self.checks.get(name).into_iter().flatten()
+        {
+            let results = match which {
+                ProbeList::Confirmed => results,
+                ProbeList::FailedTries => failed_tries,
+            };
             if nodes.contains(&node) {
                 list.extend(results.iter().map(|result| (node.clone(), result.clone())));
             }
@@ -88,7 +111,8 @@ impl RecentProbes {
 impl NodeResults {
     fn new(first: &NodeReport) -> Self {
         let results = VecDeque::with_capacity(RESULTS_MAX);
-        let mut new = Self { node: first.node.clone(), newest: None, results };
+        let mut new =
+            Self { node: first.node.clone(), newest: None, results, failed_tries: VecDeque::new() };
         new.add(first);
         new
     }
@@ -101,17 +125,30 @@ impl NodeResults {
         self.newest = Some(report.observation.probed);
 
         let ProbeResult { outcome, reason, latency_us, .. } = &*report.observation.result;
-        let reason = match self.results.front() {
-            Some(previous) if *previous.reason == **reason => Arc::clone(&previous.reason),
-            Some(_) | None => reason.as_str().into(),
-        };
+        prepend(&mut self.results, report.probed, *outcome, reason, *latency_us);
 
-        self.results.truncate(RESULTS_MAX - 1);
-        self.results.push_front(RecentProbe {
-            began: report.probed,
-            outcome: *outcome,
-            latency_us: u32::try_from(*latency_us).unwrap_or(u32::MAX),
-            reason,
-        });
+        for FailedTry { probed, reason, latency_us } in &report.observation.failed_tries {
+            // Convert the time from the probing node's clock to the local one.
+            let began = report.probed.before(report.observation.probed.since(*probed));
+            prepend(&mut self.failed_tries, began, ProbeOutcome::Down, reason, *latency_us);
+        }
     }
+}
+
+/// Adds a result to the front of `list`, and drops the oldest one if the list is full.
+fn prepend(
+    list: &mut VecDeque<RecentProbe>,
+    began: LocalTime,
+    outcome: ProbeOutcome,
+    reason: &str,
+    latency_us: u64,
+) {
+    let reason = match list.front() {
+        Some(previous) if *previous.reason == *reason => Arc::clone(&previous.reason),
+        Some(_) | None => reason.into(),
+    };
+    let latency_us = u32::try_from(latency_us).unwrap_or(u32::MAX);
+
+    list.truncate(RESULTS_MAX - 1);
+    list.push_front(RecentProbe { began, outcome, latency_us, reason });
 }

@@ -28,6 +28,7 @@ use quorate_system::clock;
 use quorate_system::thread::lock;
 
 use crate::daemon::received_beats::ReceivedBeat;
+use crate::daemon::recent_probes::ProbeList;
 use crate::daemon::{Monitor, MonitorView, obstacles};
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
@@ -88,7 +89,8 @@ pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckD
         started: recorded.and_then(|it| it.beat_started).map(time),
         log: text(recorded.and_then(|it| it.beat_log.as_ref())),
         probes: policy.nodes.iter().map(|node| latest_probe(view, name, policy, node)).collect(),
-        recent_probes: recent_probes(monitor, view, name, policy),
+        recent_probes: recent_probes(monitor, view, ProbeList::Confirmed, name, policy),
+        failed_tries: recent_probes(monitor, view, ProbeList::FailedTries, name, policy),
         last_failure: last_failure(view, name),
         incidents: newest(view, &own_incidents, RECENT_INCIDENTS_MAX),
     })
@@ -155,11 +157,12 @@ fn latest_probe(view: &MonitorView, name: &str, policy: &CheckPolicy, node: &Nam
 fn recent_probes(
     monitor: &Monitor,
     view: &MonitorView,
+    which: ProbeList,
     name: &str,
     policy: &CheckPolicy,
 ) -> Vec<RecentProbeReport> {
     let voters: Vec<_> = policy.nodes.iter().filter(|it| !has_no_vote(view, name, it)).collect();
-    let list = lock(&monitor.recent_probes).list(name, &voters);
+    let list = lock(&monitor.recent_probes).list(which, name, &voters);
 
     let reports = list.into_iter().map(|(node, probe)| RecentProbeReport {
         time: time(view.now.wall.before(view.now.local.since(probe.began))),

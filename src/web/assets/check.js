@@ -7,7 +7,7 @@ import { checkControls } from './controls.js';
 import { h } from './dom.js';
 import { DAY, count, instant, joined, latency, moment, percent, rough, span } from './format.js';
 import { incidentEntry } from './incidents.js';
-import { facts, listPanel, panel, probeEntry, probeList } from './parts.js';
+import { facts, listPanel, markedProbe, panel, pill, probeEntry, probeList } from './parts.js';
 import { store, subject } from './store.js';
 
 const INCIDENTS_MAX = 10;
@@ -74,6 +74,11 @@ function jobPanel(detail) {
 
 const recentProbes = ({ recent_probes: probes = [] }) => probes.length > 0 && panel('Recent probes', h('ol.probes', probes.map(probeEntry)));
 
+const failedTries = ({ failed_tries: tries = [] }) => tries.length > 0 && panel('Failed tries', [
+  h('ol.probes', tries.map(probe => markedProbe(probe, pill('warning', 'failed')))),
+  h('small', 'These probes were repeated. A failure causes an alert or downtime only if it is confirmed.'),
+]);
+
 export function checkView(name) {
   const { detail } = store;
   if (store.detailOf !== name) return h('p.soft', 'Loading …');
@@ -91,6 +96,7 @@ export function checkView(name) {
     isFailing && lastFailure(detail),
     detail.states.map(history),
     !isFailing && lastFailure(detail),
+    failedTries(detail),
     h('div.two',
       h('div.view',
         detail.probes.length > 0 && panel('What each node sees', probeList(detail.probes)),

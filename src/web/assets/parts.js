@@ -26,10 +26,12 @@ export const facts = (pairs, kind = 'facts') => h(`dl.${kind}`,
 /** The remedy of a finding. */
 export const adviceLine = advice => advice && h('p', `→ ${advice}`);
 
-/** The result of one probe, with its time if it has one. */
-export const probeEntry = probe => h('li', probe.time && h('time', instant(probe.time)),
-  h('b', probe.node), probe.no_vote ? pill('paused', 'no vote') : pill(probe.outcome),
+/** One probe, with its time if it has one, and with `mark` for its outcome. */
+export const markedProbe = (probe, mark) => h('li', probe.time && h('time', instant(probe.time)),
+  h('b', probe.node), mark,
   h('span.soft', joined(probe.latency_us && `took ${latency(probe.latency_us)}`, probe.reason)));
+
+export const probeEntry = probe => markedProbe(probe, probe.no_vote ? pill('paused', 'no vote') : pill(probe.outcome));
 
 /** What each node has found, and why the failures of some do not count. */
 export function probeList(probes) {

@@ -2,6 +2,7 @@
 
 pub(crate) mod alerting;
 pub(crate) mod contacts;
+pub(crate) mod failed_tries;
 pub(crate) mod job_output;
 pub(crate) mod jobs;
 pub(crate) mod probe_now;

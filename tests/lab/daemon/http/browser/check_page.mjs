@@ -71,6 +71,7 @@ await play({
     rmSync(target);
     await sees(page, 'down for 2 of 2 nodes', /outage for/, /Incidents \(/);
     await sees(panel('Recent probes'), 'down');
+    assert.equal(await toneAt(panel('Failed tries'), 'alpha'), 'warning');
     await anna.begin('Probe now');
     assert.deepEqual([await toneAt(dialog, 'alpha'), await toneAt(dialog, 'charlie')], ['down', 'paused']);
     await anna.press('Close');
