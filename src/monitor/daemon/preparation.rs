@@ -12,7 +12,7 @@ use std::{fs, io};
 use log::Level;
 use quorate_alerting::record::NoticeKind;
 use quorate_node::events::logger::repeated;
-use quorate_probe::client::known_addresses::LastAnswers;
+use quorate_probe::client::known_addresses::{LastAnswers, RECHECK_AFTER};
 use quorate_probe::client::{Client, DeliveryFallbacks};
 use quorate_probe::settings::transport::Transport;
 use quorate_system::atomic_file;
@@ -44,6 +44,8 @@ pub(super) struct DeliveryPreparation {
     /// When to next read the contacts' secret files and resolve their host names. `None` while that
     /// is in progress.
     due: Option<Deadline>,
+    /// The hosts that alerts needed at the last preparation.
+    hosts: Vec<String>,
     file: PathBuf,
     /// The resolved addresses as they are currently saved in `file`.
     stored: LastAnswers,
@@ -68,7 +70,14 @@ impl DeliveryPreparation {
         });
 
         fallbacks.addresses.restore(stored.clone());
-        Self { revision: 0, due: Some(Deadline::now()), file, stored, next_write: Deadline::now() }
+        Self {
+            revision: 0,
+            due: Some(Deadline::now()),
+            hosts: Vec::new(),
+            file,
+            stored,
+            next_write: Deadline::now(),
+        }
     }
 }
 
@@ -81,6 +90,13 @@ impl Monitor {
         self.fallbacks.addresses.set_resolvers(&settings.resolvers);
 
         let mut state = lock(&self.preparation);
+
+        // A lookup can also fail in a delivery or a connection test. `quorate doctor` reports the
+        // failure until the next lookup, so make that one soon.
+        if state.hosts.iter().any(|host| self.fallbacks.addresses.failure(host).is_some()) {
+            state.due = state.due.map(|due| due.min(Deadline::after(RECHECK_AFTER)));
+        }
+
         let revision = committed.document.revision;
         let is_due = state.due.is_some_and(|due| due.has_passed() || state.revision != revision);
         if !is_due || !settings.config.watch.voters.contains(&self.node) {
@@ -127,6 +143,7 @@ impl Monitor {
         // Resolve the first host of each route, which is a proxy or the server itself.
         let hosts: BTreeSet<_> =
             route_lists.iter().flatten().flatten().map(|it| it.first_hop()).collect();
+        lock(&self.preparation).hosts = hosts.iter().map(ToString::to_string).collect();
         for host in hosts.into_iter().filter(|host| host.parse::<IpAddr>().is_err()) {
             let transport = &Transport::default();
             let deadline = Deadline::after(TIMEOUT_DEFAULT);

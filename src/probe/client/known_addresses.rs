@@ -27,7 +27,7 @@ const AGE_DAYS_MAX: u64 = 7;
 const WAIT_MAX: Duration = Duration::from_secs(3);
 /// After a failed lookup, the cached answer is used for this long without a new lookup. This keeps
 /// a series of alerts from each waiting for a lookup that times out.
-const RECHECK_AFTER: Duration = Duration::from_secs(30);
+pub const RECHECK_AFTER: Duration = Duration::from_secs(30);
 
 /// The cached answers. Each name maps to the day of its last answer, counted from 1970, and the
 /// addresses.
