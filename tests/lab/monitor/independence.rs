@@ -172,6 +172,26 @@ fn a_restarted_follower_uses_the_stored_address_to_report_a_dead_name_server() {
 }
 
 #[test]
+fn doctor_forgets_a_failed_lookup_although_no_further_message_is_sent() {
+    let Some(home) = HomeNetwork::of(1) else { return };
+    let node = &home.cluster.nodes[0];
+    let phone = home.phone.address.replace("127.0.0.1", "push.test");
+    edit(node, |body| {
+        format!("{body}watch: false\ncontacts: [{{name: phone, webhook: \"http://{phone}/\"}}]\n")
+    });
+    let stored = || fs::read_to_string(node.state().join("contact-addresses.json")).ok();
+    eventually("the address is stored", || stored()?.find("push.test"));
+    let is_reported = || node.ask(&["doctor", "--json"]).stdout.contains("contact-unresolved");
+
+    home.dns.is_silent.store(true, SeqCst);
+    node.ask(&["contact", "test", "phone"]).printed();
+    assert!(is_reported());
+
+    home.dns.is_silent.store(false, SeqCst);
+    eventually("doctor forgets the failure", || (!is_reported()).then_some(()));
+}
+
+#[test]
 fn the_configured_resolvers_are_used_if_the_system_name_server_never_answers() {
     let Some(home) = HomeNetwork::of(1) else { return };
     home.dns.is_silent.store(true, SeqCst);
