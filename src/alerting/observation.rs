@@ -198,7 +198,7 @@ pub struct Observation {
     pub failed_tries: Vec<FailedTry>,
 }
 
-/// A probe that failed, and was repeated for confirmation. It is shown to users, but is no vote (M2).
+/// A probe that failed, and was repeated for confirmation. It is shown, but is no vote (M2).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailedTry {
     /// When the probe began, on the probing node's monotonic clock.

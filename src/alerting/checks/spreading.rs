@@ -85,8 +85,8 @@ pub(super) fn update_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: 
     }
 }
 
-/// Remembers the causes that the text of a warning lists, before that text is replaced. A remembered
-/// cause does not trigger another alert if it disappears and comes back.
+/// Remembers the causes that the text of a warning lists, before that text is replaced. A
+/// remembered cause does not trigger another alert if it disappears and comes back.
 pub(super) fn remember_causes(incident: &mut Incident) {
     for cause in causes_in(&incident.reason) {
         add_cause(incident, cause);
