@@ -217,6 +217,56 @@ fn a_service_that_stops_just_before_a_slow_handover_is_reported_only_after_a_fau
     }
 }
 
+/// Lets `web` pass through `phases`, each for some seconds, and then run. Returns all notices.
+fn notices_of_phases(
+    world: &mut WatchedWorld,
+    phases: &[(&ServiceCondition, &OutageCause, u64)],
+) -> Vec<String> {
+    let mut news = Vec::new();
+    for &(condition, cause, seconds) in phases {
+        let sample = ServiceSample { cause: cause.clone(), ..web_sample(condition.clone()) };
+        observe_service(world, &sample);
+        news.extend(world.notices_during(seconds));
+    }
+    observe_web(world, &ServiceCondition::Running);
+    news.extend(world.notices_during(60));
+    news
+}
+
+/// R298
+#[test]
+fn a_wait_for_another_service_is_reported_only_once_it_has_become_an_outage() {
+    let handover = &OutageCause::SlowHandover { advice: "let rq finish".into() };
+    let down = &ServiceCondition::Down("it runs nowhere".into());
+    let wait = (&ServiceCondition::Waiting, handover, 89);
+    let election = (down, &OutageCause::NoMaster, 3);
+    let start = (&ServiceCondition::Starting, &OutageCause::Other, 20);
+
+    let mut world = settled(config(3, 0));
+    assert_eq!(notices_of_phases(&mut world, &[wait, election, start]), NOTHING);
+
+    let news = notices_of_phases(&mut world, &[wait, (down, handover, 3), election, start]);
+    assert_eq!(news, ["service web down", "service web up"]);
+    assert_eq!(world.received_notices[0].incident.advice.as_deref(), Some("let rq finish"));
+    let ended = &world.received_notices[1].incident;
+    assert!(ended.ended.unwrap().since(ended.since) >= Duration::from_secs(110));
+}
+
+/// R301
+#[test]
+fn a_failing_program_is_one_incident_unless_it_works_on_the_next_master() {
+    let failure = &OutageCause::ProgramFailure { advice: "read its log".into() };
+    let first_master = (&ServiceCondition::Retrying, failure, 50);
+    let start = (&ServiceCondition::Starting, failure, 10);
+    let down = (&ServiceCondition::Down("it keeps failing".into()), failure, 40);
+
+    let mut world = settled(config(3, 0));
+    assert_eq!(notices_of_phases(&mut world, &[first_master, start]), NOTHING);
+
+    let news = notices_of_phases(&mut world, &[first_master, start, down, start, down, start]);
+    assert_eq!(news, ["service web down", "service web up"]);
+}
+
 /// M25
 #[test]
 fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
