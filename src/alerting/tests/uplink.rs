@@ -281,6 +281,16 @@ fn an_outage_that_began_during_an_uplink_outage_is_reported_with_its_own_reason(
             world.targets[0].is_down = true;
             assert_eq!(&*reason_after_drop(world, seconds), "connection refused", "{seconds} s");
         }
+
+        // The record gets that reason even if no alert is sent.
+        let mut world = with_uplink(config(3, 2, 0));
+        world.targets[1].is_down = true;
+        world.targets[1].reason = Some("cannot resolve");
+        world.down_for(0, 60);
+        world.targets[1].reason = Some("connection refused");
+        world.up_for(0, 600);
+        let open = world.committed.incidents.iter().find(|it| it.ended.is_none());
+        assert_eq!(&*open.unwrap().reason, "connection refused");
     });
 }
 
@@ -288,9 +298,12 @@ fn an_outage_that_began_during_an_uplink_outage_is_reported_with_its_own_reason(
 #[test]
 fn an_alert_that_could_not_be_delivered_has_the_current_reason_without_an_uplink_check() {
     shows(&[MonitorRule::CurrentReason], || {
-        let mut config = config(3, 2, 1);
-        contact(&mut config, 0).combine = Some(Duration::from_secs(10));
-        assert_eq!(&*reason_after_drop(settled(3, config), 170), "connection refused");
+        // After the longer drop, the alert is late enough to get the present reason by N5 too.
+        for seconds in [30, 170] {
+            let mut config = config(3, 2, 1);
+            contact(&mut config, 0).combine = Some(Duration::from_secs(10));
+            assert_eq!(&*reason_after_drop(settled(3, config), seconds), "connection refused");
+        }
     });
 }
 

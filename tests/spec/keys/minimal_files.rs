@@ -51,7 +51,10 @@ pub(super) fn minimal_entries(mapping: &Mapping, key: &str) -> Entries {
         // A step of a service needs a `unit`, a `command`, or both `start` and `stop`. If the key
         // under test is `unit` or `command`, nothing else is needed.
         ("run and backup", "unit" | "command") => Vec::new(),
-        ("run and backup", "dir" | "env" | "env_file" | "log" | "signal" | "signal_to") => {
+        (
+            "run and backup",
+            "dir" | "env" | "env_file" | "log" | "signal" | "signal_to" | "recycles",
+        ) => {
             vec![("command", "[/bin/true]".to_owned())]
         }
         ("run and backup", _) => {

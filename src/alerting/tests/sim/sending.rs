@@ -392,5 +392,5 @@ fn attempt_seconds(attempt: &SendAttempt, route: Route, provider: Provider) -> u
 }
 
 fn failure(kind: SendFailureKind) -> SendFailure {
-    SendFailure { kind, reason: "it failed".into(), retry_after_ms: None, is_unread: false }
+    SendFailure { kind, reason: format!("{kind:?}"), retry_after_ms: None, is_unread: false }
 }

@@ -144,7 +144,7 @@ pub(super) const STOP: CommandSpec = CommandSpec {
     flags: &[DRY_RUN, WAIT],
     about: "The service runs on no node until `service start`. A stopped service does not\n\
             affect whether a node is eligible. cluster.yaml records the stop. The\n\
-            command waits until the master has stopped the service, as long as `stop` allows.",
+            command waits until the service has stopped, for as long as `stop` allows.",
     exits: STOP_START_EXITS,
     access: Access::Remote,
     examples: "quorate service stop web",
