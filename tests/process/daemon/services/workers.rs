@@ -122,7 +122,8 @@ fn planned_exits_do_not_hide_a_check_that_never_passes() {
 /// R295
 #[test]
 fn an_early_exit_with_0_is_a_failure_that_names_the_key_which_allows_it() {
-    let scene = with_worker("exit 0", "run: {WORKER}");
+    let scene = with_worker("echo", "run: {WORKER}");
+    output(&scene, 1);
     eventually("the exit is a failure", || events(&scene).contains("recycles: true").then_some(()));
 }
 
