@@ -50,8 +50,11 @@ pub(super) struct Sequence {
     pub(super) inherited: Inheritance,
     /// Whether all steps were running at some point, even if they have failed or stopped since.
     pub(super) was_started: bool,
-    /// Whether the last call of `observe` found that a restart in place has finished.
+    /// Whether the last call of `observe` found that a restart in place has finished. Steps that
+    /// recycle set `recycled_at` instead.
     pub(super) has_just_restarted: bool,
+    /// When a step with `recycles: true` last restarted, unless the checks have been restarted for it.
+    pub(super) recycled_at: Option<Moment>,
     /// The time at which the remaining steps are stopped by force. Set once stopping has begun.
     stop_by: Option<Moment>,
     /// The end of the service's `stop` time, if stopping began as a planned stop.
@@ -178,6 +181,7 @@ impl Sequence {
             inherited,
             was_started: false,
             has_just_restarted: false,
+            recycled_at: None,
             stop_by: None,
             planned_end: None,
             limits: None,
@@ -381,8 +385,12 @@ impl Sequence {
     pub(super) fn observe(&mut self, round: &Round<'_>) {
         self.has_just_restarted = false;
         for (applied, run) in self.steps.iter().zip(&mut self.runs) {
-            if let Some(progress) = round.observed.steps.get(&run.id) {
-                self.has_just_restarted |= run.observe(progress, round.now);
+            let progress = round.observed.steps.get(&run.id);
+            let has_restarted = progress.is_some_and(|it| run.observe(it, round.now));
+            if has_restarted && applied.step.recycles() {
+                self.recycled_at = Some(round.now);
+            } else if has_restarted {
+                self.has_just_restarted = true;
             }
             run.limit_transition(&applied.step, self.stop_time, round.now);
 

@@ -28,9 +28,17 @@ impl ServiceRun {
         let has_failed = matches!(checks, ProbeState::Fails(_));
         self.check_history.has_passed |= !has_failed && *checks != ProbeState::Unknown;
 
+        // A program can recycle every second, so its checks keep running until one fails. Otherwise
+        // the service would be starting for most of the time.
+        let grace = self.definition.as_ref().map(|it| it.grace).unwrap_or_default();
+        let has_recycled =
+            sequence.recycled_at.is_some_and(|at| round.now.waited_since(at) <= grace);
+        let needs_grace = sequence.has_just_restarted || (has_recycled && has_failed);
+
         // A program that keeps exiting before its checks pass gets no new grace period. Otherwise
         // it would never fail.
-        if sequence.has_just_restarted && self.check_history.has_passed {
+        if needs_grace && self.check_history.has_passed {
+            sequence.recycled_at = None;
             self.check_history = CheckHistory::default();
             self.observed.checks = Some(ProbeState::Unknown);
             self.order(ServiceOrder::RestartChecks, round);

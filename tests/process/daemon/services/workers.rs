@@ -143,14 +143,31 @@ fn a_worker_that_recycles_may_exit_at_once_but_not_go_into_the_background() {
 
 /// R295
 #[test]
-fn a_worker_that_recycles_fails_if_its_check_does() {
+fn a_worker_that_recycles_is_running_until_its_check_fails() {
     let text = "run: {WORKER, recycles: true}\ngrace: 2s\n\
                 check: {command: [/bin/sh, -c, 'test ! -e PLACE/broken'], every: 100ms}";
     let scene = with_worker("echo", text);
-    output(&scene, 2);
+    let since = || scene.until(0, "web runs", |web| web.state == ServiceState::Running).since;
+    let before = since();
+    output(&scene, output(&scene, 1).len() + 3);
+    assert_eq!(since(), before);
 
     scene.order("broken");
     scene.until(0, "the check fails", |web| web.reason.iter().any(|why| why.contains("check")));
+}
+
+/// R295
+#[test]
+fn a_check_that_fails_after_a_worker_has_recycled_gets_a_new_grace_period() {
+    let text = "run: {WORKER, recycles: true}\ngrace: 10m\n\
+                check: {command: [/bin/sh, -c, 'test ! -e PLACE/slow'], every: 100ms}";
+    let scene = with_worker("echo", text);
+    scene.until(0, "web runs", |web| web.state == ServiceState::Running);
+    output(&scene, 3);
+
+    scene.order("slow");
+    scene.until(0, "web is starting", |web| web.state == ServiceState::Starting);
+    assert!(!events(&scene).contains("service-failed"));
 }
 
 /// R298
