@@ -16,6 +16,7 @@ mod merge;
 mod plan;
 mod redis;
 mod render;
+mod restarts;
 mod screens;
 mod service_start;
 mod timing;

@@ -22,7 +22,7 @@ impl Assessment<'_> {
                     Finding::risk(code, format!("{name} is starting again"), program.advice())
                         .with_detail(&format!(", after it kept failing on {}", program.node))
                 }
-                ProgramState::Retrying | ProgramState::Down => {
+                ProgramState::Retrying | ProgramState::Down | ProgramState::Missing => {
                     Finding::outage(code, format!("{name} is DOWN on all nodes"), program.advice())
                         .with_detail(&format!("; {}", program.description()))
                 }

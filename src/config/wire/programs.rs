@@ -41,14 +41,26 @@ pub enum ProgramState {
     Starting,
     /// The program has failed on the next master too, or no node has taken over.
     Down,
+    /// The program gets no further try, because the master lacks its `quorate run`.
+    Missing,
 }
 
 impl FailingProgram {
     pub fn description(&self) -> String {
+        if self.state == ProgramState::Missing {
+            return format!(
+                "it kept failing on {}, and its quorate run is missing on the master",
+                self.node
+            );
+        }
         format!("it keeps failing on {}: {}", self.node, self.reason)
     }
 
     pub fn advice(&self) -> String {
+        if self.state == ProgramState::Missing {
+            return "repair it, and start it on the master or run quorate transfer NODE; if it was \
+                    removed, run quorate forget-programs on the master".to_owned();
+        }
         format!("read the log of its quorate run on {}", self.node)
     }
 }

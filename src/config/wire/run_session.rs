@@ -128,6 +128,6 @@ pub enum ProgramHealth {
     Working,
     /// The program has failed several times in a row, the last time for this reason.
     Failing(String),
-    /// The same, and the client is pausing after its request that another node take over.
-    GivenUp(String),
+    /// The same, and no other node is about to take over.
+    Down(String),
 }

@@ -373,7 +373,9 @@ pub fn program_samples(
             Some(program) => match program.state {
                 ProgramState::Retrying => ServiceCondition::Retrying,
                 ProgramState::Starting => ServiceCondition::Starting,
-                ProgramState::Down => ServiceCondition::Down(program.description()),
+                ProgramState::Down | ProgramState::Missing => {
+                    ServiceCondition::Down(program.description())
+                }
             },
         };
         let cause = match failing {

@@ -210,10 +210,7 @@ impl Measured<'_> {
         let observers = count(members.all().filter(|member| !member.votes()).count());
         text.one("quorate_observers", Gauge, "Observers in cluster.yaml.", &observers);
 
-        let failing = report.failing_programs.iter();
-        let down = failing.filter(|(name, it)| {
-            it.state == ProgramState::Down && !report.missing_programs.contains(name)
-        });
+        let down = report.failing_programs.values().filter(|it| it.state == ProgramState::Down);
         let missing = count(report.missing_programs.len() + down.count());
         let help = "Programs of quorate run --restart that the master lacks.";
         text.one("quorate_programs_missing", Gauge, help, &missing);

@@ -57,9 +57,7 @@ impl FailureRecord {
             let (state, reason) = match health {
                 ProgramHealth::Starting | ProgramHealth::Working => continue,
                 ProgramHealth::Failing(why) if is_first_master => (ProgramState::Retrying, why),
-                ProgramHealth::Failing(why) | ProgramHealth::GivenUp(why) => {
-                    (ProgramState::Down, why)
-                }
+                ProgramHealth::Failing(why) | ProgramHealth::Down(why) => (ProgramState::Down, why),
             };
             let reason = one_line(reason, REASON_BYTES_MAX);
             programs

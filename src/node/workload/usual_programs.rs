@@ -158,9 +158,8 @@ pub(crate) fn recorded(view: &View) -> ClusterPrograms {
     if term.is_some_and(|term| term != failures.term) {
         failing.clear();
     }
-    // Without its `quorate run`, a program gets no further try.
     for (_, program) in failing.iter_mut().filter(|(name, _)| missing.contains(name)) {
-        program.state = ProgramState::Down;
+        program.state = ProgramState::Missing;
     }
     ClusterPrograms { usual, missing, failing }
 }

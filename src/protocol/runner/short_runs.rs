@@ -11,9 +11,9 @@ use crate::data::types::Moment;
 use crate::runner::definition::Step;
 
 /// A run that ends sooner than this is short.
-const LONG_RUN: Duration = Duration::from_secs(60);
+pub const LONG_RUN: Duration = Duration::from_secs(60);
 /// This many short runs in a row are a warning.
-const SHORT_RUNS_MAX: u32 = 5;
+pub const SHORT_RUNS_MAX: u32 = 5;
 
 /// Whether the programs of a service stay up, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]

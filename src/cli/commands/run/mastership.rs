@@ -44,7 +44,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
 use crate::client::Client;
 use crate::commands::run::events::{self, EventSource, RunEvent};
-use crate::commands::run::restarts::{QUICK, RestartDecision, Restarts};
+use crate::commands::run::restarts::{RestartDecision, Restarts};
 use crate::commands::run::{Ending, print, report_error};
 
 /// How long to keep trying to start the program if the machine is so overloaded that each attempt
@@ -148,7 +148,7 @@ impl<'a> MasterRun<'a> {
         restarts: &mut Restarts,
     ) -> Outcome {
         if let Some((left, failure)) = restarts.rest(quorate_supervisor::now()) {
-            self.report_kept(client, Some(ProgramHealth::GivenUp(failure.to_owned())));
+            self.report_kept(client, Some(ProgramHealth::Down(failure.to_owned())));
             self.pause(client, left);
         }
 
@@ -156,7 +156,8 @@ impl<'a> MasterRun<'a> {
         let mut tried_since = None;
         let code = loop {
             let started = quorate_supervisor::now();
-            let end = self.run_once(client, ending);
+            let works_after = (ending == Ending::Restart).then(|| restarts.works_after());
+            let end = self.run_once(client, works_after);
             if self.is_lost {
                 break Exit::TryAgain.code();
             }
@@ -181,8 +182,7 @@ impl<'a> MasterRun<'a> {
             let lived = quorate_supervisor::now().waited_since(started);
             match restarts.record_exit(lived, failure.is_some()) {
                 RestartDecision::Pause(pause) => {
-                    if failure.is_none() || restarts.keeps_failing() {
-                        let health = failure.map_or(ProgramHealth::Working, ProgramHealth::Failing);
+                    if let Some(health) = restarts.health(failure) {
                         self.report_kept(client, Some(health));
                     }
                     self.pause(client, pause);
@@ -265,8 +265,13 @@ impl<'a> MasterRun<'a> {
         }
     }
 
-    /// Starts the program, and returns when none of its processes is left.
-    fn run_once(&mut self, client: &mut Option<Client>, ending: Ending) -> CommandEnd {
+    /// Starts the program, and returns when none of its processes is left. With `--restart`,
+    /// `works_after` is how long the program must run to be reported as working.
+    fn run_once(
+        &mut self,
+        client: &mut Option<Client>,
+        works_after: Option<Duration>,
+    ) -> CommandEnd {
         self.await_fresh_deadline(client);
         if self.is_ending() {
             return CommandEnd::NotBegun;
@@ -280,10 +285,10 @@ impl<'a> MasterRun<'a> {
             }
         };
 
-        let is_restarted = ending == Ending::Restart;
+        let is_restarted = works_after.is_some();
         self.report_kept(client, is_restarted.then_some(ProgramHealth::Starting));
 
-        let works_at = is_restarted.then(|| quorate_supervisor::now().after(QUICK));
+        let works_at = works_after.map(|span| quorate_supervisor::now().after(span));
         let end = self.watch(&mut supervisor, client, works_at);
         let leftovers = supervisor.leftovers();
         drop(supervisor);

@@ -48,7 +48,7 @@ mod job;
 mod job_notes;
 mod mastership;
 mod output;
-mod restarts;
+pub(crate) mod restarts;
 mod prestart;
 
 /// The interval between attempts to reach a daemon that is not running.

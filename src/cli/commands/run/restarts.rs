@@ -3,11 +3,13 @@
 
 use core::time::Duration;
 
+use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::backoff::{Backoff, RESTARTS, restart_pause};
+use quorate_protocol::runner::short_runs::{LONG_RUN, SHORT_RUNS_MAX};
 use quorate_protocol::types::Moment;
 
 /// A program that exits within this time after its start counts as having exited quickly.
-pub(super) const QUICK: Duration = Duration::from_secs(10);
+const QUICK: Duration = Duration::from_secs(10);
 /// The node gives up mastership after this many quick failures of the program in a row. A failure
 /// is quick if the program ran for less than `QUICK`. Each mastership starts a new count.
 const QUICK_MAX: u32 = 5;
@@ -20,7 +22,7 @@ const AWAY: Backoff = Backoff::from_secs(60, 600);
 
 /// What to do after the program has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum RestartDecision {
+pub(crate) enum RestartDecision {
     /// Restart the program after this pause.
     Pause(Duration),
     /// Give up mastership, so that another node can try.
@@ -30,12 +32,15 @@ pub(super) enum RestartDecision {
 /// Counters that track how the program has recently exited. They determine whether and when it is
 /// restarted.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(super) struct Restarts {
+pub(crate) struct Restarts {
     /// How many times in a row the program has exited after running for less than `QUICK`, with any
     /// exit code. The count determines the pause before a restart.
     quick_exits: u32,
     /// How many times in a row the program has failed after running for less than `QUICK`.
     quick_failures: u32,
+    /// How many times in a row the program has failed after running for less than `LONG_RUN`. This
+    /// is only reported, and moves nothing.
+    short_failures: u32,
     /// How often this node has given up mastership since the program last ran for at least `QUICK`.
     given_away: u32,
     /// The end of the pause after this node has given up, and the last failure of the program.
@@ -48,14 +53,18 @@ impl Restarts {
     pub(super) fn begin(&mut self) {
         self.quick_exits = 0;
         self.quick_failures = 0;
+        self.short_failures = 0;
     }
 
     /// Records that the program has exited after running for `lived`, and returns what to do next.
     /// `has_failed` is whether that exit counts as a failure.
-    pub(super) fn record_exit(&mut self, lived: Duration, has_failed: bool) -> RestartDecision {
-        // After a long run, forget all earlier exits, and use the shortest pause.
+    pub(crate) fn record_exit(&mut self, lived: Duration, has_failed: bool) -> RestartDecision {
+        let is_short_failure = has_failed && lived < LONG_RUN;
+        self.short_failures = if is_short_failure { self.short_failures + 1 } else { 0 };
+
+        // After a longer run, forget the quick exits, and use the shortest pause.
         if lived >= QUICK {
-            *self = Self::default();
+            *self = Self { short_failures: self.short_failures, ..Self::default() };
             return RestartDecision::Pause(restart_pause(1));
         }
 
@@ -69,8 +78,21 @@ impl Restarts {
         RestartDecision::Pause(restart_pause(self.quick_exits))
     }
 
-    pub(super) fn keeps_failing(&self) -> bool {
-        self.quick_failures >= QUICK_REPORTED
+    /// Returns what to tell the daemon after the exit that was just recorded, if anything (R301).
+    pub(crate) fn health(&self, failure: Option<String>) -> Option<ProgramHealth> {
+        let Some(why) = failure else { return Some(ProgramHealth::Working) };
+        if self.quick_failures >= QUICK_REPORTED {
+            return Some(ProgramHealth::Failing(why));
+        }
+
+        // A program that fails only after `QUICK` never makes another node take over.
+        let is_stuck = self.quick_failures == 0 && self.short_failures >= SHORT_RUNS_MAX;
+        is_stuck.then_some(ProgramHealth::Down(why))
+    }
+
+    /// Returns how long the next run must last for the program to count as working.
+    pub(crate) fn works_after(&self) -> Duration {
+        if self.short_failures >= SHORT_RUNS_MAX { LONG_RUN } else { QUICK }
     }
 
     /// Begins the pause that follows a request to give up mastership. It outlasts a change of master.

@@ -50,7 +50,7 @@ fn a_program_that_works_on_the_next_master_is_never_down() {
 /// R301
 #[test]
 fn a_program_is_down_if_it_fails_on_the_next_master_or_no_node_takes_over() {
-    for (term, health) in [(2, failing()), (1, ProgramHealth::GivenUp(String::new()))] {
+    for (term, health) in [(2, failing()), (1, ProgramHealth::Down(String::new()))] {
         let mut record = FailureRecord::default();
         record.after(1, &[("worker", failing())]);
         assert_eq!(record.after(term, &[("worker", health)]), Some(ProgramState::Down));

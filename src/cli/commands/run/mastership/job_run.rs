@@ -24,7 +24,7 @@ use crate::client::Client;
 use crate::commands::run::events::RunEvent;
 use crate::commands::run::job::{ASK_AGAIN, COMMIT_WITHIN};
 use crate::commands::run::output::OutputTail;
-use crate::commands::run::{Ending, print};
+use crate::commands::run::print;
 
 /// How long to keep waiting for a job's output after a signal has asked this process to exit.
 const OUTPUT_WITHIN: Duration = Duration::from_secs(1);
@@ -55,7 +55,7 @@ impl MasterRun<'_> {
         // If the program was not started because its deadline had passed, retry for up to
         // `START_WITHIN`.
         let end = loop {
-            let end = self.run_once(client, Ending::Leave);
+            let end = self.run_once(client, None);
             let should_retry = matches!(end, CommandEnd::NotBegun) && self.may_retry_start(started);
             if !should_retry {
                 break end;
