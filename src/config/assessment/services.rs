@@ -429,7 +429,7 @@ pub fn advice_for_wait(service: &ServiceReport) -> Option<String> {
     let node = service.node.as_ref()?;
     Some(format!(
         "let {awaited} finish; or kill it with quorate service set {awaited} stop=1s on {node}, \
-         and restore `stop` afterwards"
+         then undo that with quorate service set {awaited} --force on another node"
     ))
 }
 
