@@ -262,6 +262,7 @@ impl Lab {
         places.push(in_home("/usr/local/bin/quorate", "bin/quorate"));
         places.push(in_home("/etc/quorate/node.yaml", "node.yaml"));
         places.push(in_home("/srv/worker", "worker"));
+        places.push(in_home("/etc/worker.env", "worker.env"));
         places.push(in_home("/var/lib/quorate", "state"));
         places.push(in_home("/run/quorate/quorate.sock", "sock"));
         places

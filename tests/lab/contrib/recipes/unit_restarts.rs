@@ -257,7 +257,7 @@ fn a_slow_automatic_restart_is_a_failure_only_after_a_crash() {
 fn a_unit_that_keeps_exiting_is_a_warning_unless_it_recycles() {
     side_by_side([(false, 11), (true, 5)], |(recycles, seconds)| {
         let define = |machine: &Machine| {
-            machine.write("app", &format!("echo >>/run/starts; exec sleep {seconds}"));
+            machine.write("app", &format!("echo >>/run/starts; sleep {seconds}; exit 0"));
             machine.define("app", ". /app");
             let restart = "[Service]\nRestart=always\nRestartSec=5\n";
             machine.write("etc/systemd/system/app.service.d/restart.conf", restart);
