@@ -264,7 +264,8 @@ fn a_unit_that_keeps_exiting_is_a_warning_unless_it_recycles() {
         };
         let Some(machine) = machine_with_unit("systemd", define) else { return };
         machine.must(&format!("quorate service set shop run.recycles={recycles}"));
-        machine.must("quorate service stop shop; : >/run/starts");
+        machine.must("quorate service stop shop");
+        machine.write("run/starts", "");
         let failures = || machine.must("quorate events").matches("has failed").count();
         let earlier_failures = failures();
         machine.run("quorate service start shop");
