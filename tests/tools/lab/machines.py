@@ -1,10 +1,13 @@
 """Machines of network namespaces on one bridge, cut by direction; and a loopback of one's own."""
 
+import ctypes
 import os
 import subprocess
 import sys
 
 from .process import fail
+
+CLONE_NEWNET = 0x40000000
 
 
 class Machine:
@@ -25,6 +28,12 @@ class Machine:
 
     def do(self, *words):
         subprocess.run([*self.prefix, *words], check=True)
+
+    def enter(self) -> None:
+        """Moves this thread, and what it starts from now on, into the network of this machine."""
+        with open(f"/proc/{self.pid}/ns/net") as namespace:
+            if ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET):
+                fail("cannot enter the network of a machine")
 
     def join(self, hub):
         port = f"port{self.index}"

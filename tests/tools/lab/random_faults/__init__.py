@@ -1,0 +1,1 @@
+"""Seeded sequences of overlapping faults against a recipe, with its page as the oracle."""

@@ -1,0 +1,64 @@
+"""The table "What a failover can lose" of redis.md, as a function."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from .driver import NETWORK, POWER
+from .history import LAG_LIMIT, History, Loss, Write
+
+# The faults after which a server has only what is on its disk.
+RESTARTS = (*POWER, "restart", "stop", "crash", "empty_return")
+UNREACHABLE = (*POWER, *NETWORK, "stop")
+# The writes of this time come on top of the lag limit.
+UNREPORTED_S = 5
+LATE_START_S = 120
+
+
+@dataclass(frozen=True)
+class Reading:
+    """The numbers that a server had when a client asked it."""
+
+    at: float
+    bits: bytes
+
+    def has(self, number: int) -> bool:
+        return number < 8 * len(self.bits) and bool(self.bits[number // 8] & 0x80 >> number % 8)
+
+    def latest(self) -> int:
+        return max(filter(self.has, range(8 * len(self.bits))), default=-1)
+
+
+def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]], persistence: str) -> str | None:
+    old, new = loss.before.host, loss.after.host
+    # The client notices a fault up to a second late.
+    outage = loss.before.at - 1, loss.after.at
+
+    def survivors(host: str) -> set[Write]:
+        """The lost writes that this server still had when the new primary began."""
+        restarts = history.between(0, loss.after.at, RESTARTS, host)
+        since = max((it.ended for it in restarts), default=0)
+        seen = {it.bits: it for it in readings[host] if it.at > max(since, loss.writes[0].at)}.values()
+        confirmed = {it for it in loss.writes if it.host == host and it.at > since}
+        return confirmed | {it for it in loss.writes if any(reading.has(it.number) for reading in seen)}
+
+    erased = {host: writes for host in readings if (writes := survivors(host))}
+    if not erased:
+        return "no server had saved them"
+
+    is_alone = all(history.between(*outage, UNREACHABLE, it) or history.between(*outage, NETWORK, new) for it in erased)
+    if persistence != "aof" and new == old and history.between(*outage, RESTARTS, new) and is_alone:
+        return "the primary restarted alone"
+
+    reported = [it for it in set().union(*erased.values()) if it.at < loss.before.at - UNREPORTED_S]
+    if sum(it.size for it in reported) > LAG_LIMIT:
+        return None
+
+    # A server that was off at the last write cannot have taken over without a restart.
+    if history.between(loss.before.at + 1, loss.before.at + 1, ["power_cut"], new):
+        is_late = loss.after.at - loss.before.at > LATE_START_S
+        return "the last primary came late" if persistence != "aof" and is_late and is_alone else None
+
+    since_first = loss.writes[0].at - 1, loss.after.at
+    if history.between(*since_first, RESTARTS, old) or history.between(*since_first, (*NETWORK, "wrong_password")):
+        return "they had not reached the replica"
+    return None
