@@ -15,6 +15,7 @@ mod history;
 mod merge;
 mod plan;
 mod redis;
+mod redis_settings;
 mod render;
 mod restarts;
 mod screens;

@@ -1,29 +1,19 @@
-//! Tests of how `quorate redis` reads its files and replies, and ranks copies. Its tasks are tested
+//! Tests of how `quorate redis` reads replies, and ranks copies. Its tasks are tested
 //! with real servers, in `tests/lab/contrib/recipes/redis.rs`.
 
-use std::fs;
 use std::time::Duration;
 
 use crate::commands::redis::client::{RedisError, read_reply};
 use crate::commands::redis::dataset::{Dataset, EpochMark, ServerInfo};
-use crate::commands::redis::settings::RedisSettings;
+use crate::commands::redis::promotion::{self, Obstacle, Verdict};
 
-const EMPTY_REPLICA: &str = "uptime_in_seconds:500\r\nloading:0\r\nrole:slave\r\n\
+const EMPTY_REPLICA: &str = "run_id:1\r\nuptime_in_seconds:500\r\nloading:0\r\nrole:slave\r\n\
                              master_link_down_since_seconds:-1\r\nmaster_repl_offset:0\r\n";
 
 /// Returns a replica that has never had a link. `fields` take precedence over its own.
 fn dataset(fields: &str, mark: &str) -> Dataset {
     let info = ServerInfo::parse(&format!("{fields}\r\n{EMPTY_REPLICA}")).unwrap();
     Dataset { info, mark: EpochMark::parse(mark).unwrap_or_default() }
-}
-
-fn settings(lines: &str, directives: &[u8]) -> Result<RedisSettings, String> {
-    let place = tempfile::tempdir().unwrap();
-    let config = place.path().join("server.conf");
-    let file = place.path().join("redis.conf");
-    fs::write(&config, directives).unwrap();
-    fs::write(&file, format!("config={}\n{lines}", config.display())).unwrap();
-    RedisSettings::read(&file)
 }
 
 #[test]
@@ -34,10 +24,116 @@ fn a_position_is_the_epoch_and_the_offset_and_counts_keys() {
 }
 
 #[test]
-fn a_replica_that_has_forgotten_its_offset_ranks_half_an_epoch_below_the_last_primary() {
-    let copy = dataset("", "3 9 bravo");
-    assert_eq!(copy.position("bravo"), 3 << 44);
-    assert_eq!(copy.position("alpha"), 5 << 43);
+fn a_forgotten_offset_ranks_first_in_its_epoch_on_the_last_primary_and_last_on_a_replica() {
+    for estimate in [0, 103_667] {
+        let ranking = [
+            copy("aof", estimate, "3 9 bravo").position("alpha"),
+            copy("linked", 0, "3 9 bravo").position("alpha"),
+            copy("linked", 1 << 42, "3 9 bravo").position("alpha"),
+            copy("aof", estimate, "3 9 bravo").position("bravo"),
+            copy("aof", estimate, "4 10 bravo").position("alpha"),
+        ];
+        assert!(ranking.is_sorted_by(|lower, higher| lower + (1 << 30) < *higher), "{ranking:?}");
+    }
+}
+
+/// Returns the copy of a server in `state`.
+fn copy(state: &str, offset: u64, mark: &str) -> Dataset {
+    let fields = match state {
+        "primary" => "role:master\r\nmaster_link_down_since_seconds:",
+        "demoted" => "repl_backlog_active:1",
+        "linked" => "master_link_down_since_seconds:3",
+        // The servers in the other states have restarted.
+        "snapshot" => "",
+        "just-started" => "uptime_in_seconds:5",
+        "offsetless" => "slave_repl_offset:1",
+        "aof" => "slave_repl_offset:1\r\naof_enabled:1\r\naof_current_size:500",
+        "other-aof" => "slave_repl_offset:1\r\naof_enabled:1\r\naof_current_size:900",
+        _ => panic!("{state} is no state"),
+    };
+    dataset(&format!("{fields}\r\nmaster_repl_offset:{offset}\r\ndb0:keys=9,expires=0"), mark)
+}
+
+/// Returns the verdict on the first of `servers`, which is that of `node`. A server is written as
+/// `STATE OFFSET [MARK]`, and by default has the epoch in which alpha was the primary.
+fn verdict(node: &str, servers: &str) -> Verdict {
+    let mut answers =
+        servers.split(", ").map(|server| match server.splitn(3, ' ').collect::<Vec<_>>()[..] {
+            ["silent"] => Err(RedisError::NotListening(String::new())),
+            ["frozen"] => Err(RedisError::Unanswered(String::new())),
+            ["empty"] => Ok(dataset("slave_repl_offset:1", "")),
+            [state, offset] => Ok(copy(state, offset.parse().unwrap(), "3 9 alpha")),
+            [state, offset, mark] => Ok(copy(state, offset.parse().unwrap(), mark)),
+            _ => panic!("{server} is no server"),
+        });
+    let own = answers.next().unwrap().unwrap();
+    let others: Vec<_> = answers.map(|answer| ("host", answer)).collect();
+    promotion::decide(&own, node, Duration::from_secs(900), &others)
+}
+
+#[test]
+fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
+    let cases = [
+        // No server has forgotten its offset.
+        ("bravo", "linked 70, silent", "promoted"),
+        ("alpha", "snapshot 70, linked 70", "promoted, or its twin"),
+        ("alpha", "snapshot 70, linked 50", "promoted"),
+        ("alpha", "snapshot 50, linked 70", "behind"),
+        ("alpha", "snapshot 50, snapshot 60, snapshot 70", "behind"),
+        ("alpha", "snapshot 70, snapshot 5 4 10 bravo", "behind"),
+        ("alpha", "snapshot 70, snapshot 5 3 10 bravo", "behind"),
+        ("bravo", "snapshot 50, primary 70", "behind the primary"),
+        // The primary has loaded an AOF. Redis 8 then estimates an offset.
+        ("alpha", "aof 0, linked 50", "probably ahead, no position"),
+        ("alpha", "aof 40, linked 50", "probably ahead, no position"),
+        ("alpha", "aof 70, linked 50", "promoted"),
+        ("alpha", "aof 0, linked 50 2 8 bravo", "promoted"),
+        ("alpha", "aof 1641, other-aof 103667", "promoted"),
+        ("alpha", "aof 0, other-aof 0 4 10 bravo", "behind"),
+        // A replica has loaded an AOF.
+        ("bravo", "other-aof 103667, aof 1641", "incomparable"),
+        ("bravo", "other-aof 0, aof 0, empty", "incomparable"),
+        ("bravo", "aof 90, linked 50, empty", "incomparable, no position"),
+        ("bravo", "aof 0, empty", "promoted"),
+        ("alpha", "demoted 70, aof 90", "promoted"),
+        ("alpha", "snapshot 70, aof 0", "incomparable"),
+        // A snapshot from before the first replica has connected.
+        ("alpha", "offsetless 0, linked 50", "incomparable, no position"),
+        // A restored dump, and a new installation.
+        ("bravo", "aof 0, aof 0, aof 0", "promoted, or its twin"),
+        ("alpha", "aof 0 none, other-aof 0 none, empty", "promoted, or its twin"),
+        ("alpha", "empty, empty", "promoted, or its twin"),
+        // The primary has lost its data, and only the newest of the other copies may profit.
+        ("alpha", "empty, linked 70, linked 70", "behind"),
+        ("alpha", "empty, linked 70, snapshot 50", "behind"),
+        ("alpha", "empty, linked 50, linked 70", "behind, no position"),
+        ("alpha", "empty, linked 50, aof 0", "behind, no position"),
+        ("alpha", "empty, snapshot 50, silent", "behind, no position"),
+        // Another server does not answer.
+        ("alpha", "empty, silent", "empty, no position"),
+        ("alpha", "just-started 50, silent", "promoted"),
+        ("alpha", "aof 0, frozen", "unreadable, no position"),
+        ("bravo", "just-started 50, silent", "waits"),
+        ("bravo", "just-started 50, silent, linked 40", "waits, no position"),
+        ("bravo", "snapshot 50, silent", "promoted"),
+    ];
+
+    for (node, servers, expected) in cases {
+        let Verdict { obstacle, withholds_position, has_twin } = verdict(node, servers);
+        let outcome = match obstacle {
+            None if has_twin => "promoted, or its twin",
+            None => "promoted",
+            Some(Obstacle::BehindPrimary(_)) => "behind the primary",
+            Some(Obstacle::Unreadable(..)) => "unreadable",
+            Some(Obstacle::Behind(_)) => "behind",
+            Some(Obstacle::ProbablyAhead(_)) => "probably ahead",
+            Some(Obstacle::Incomparable(_)) => "incomparable",
+            Some(Obstacle::EmptyBesideSilent(_)) => "empty",
+            Some(Obstacle::AwaitsLastPrimary(_)) => "waits",
+        };
+        let position = if withholds_position { ", no position" } else { "" };
+        assert_eq!(format!("{outcome}{position}"), expected, "{node}: {servers}");
+    }
 }
 
 #[test]
@@ -81,7 +177,7 @@ fn only_a_connected_replica_with_another_offset_lags() {
 
 #[test]
 fn info_without_a_required_field_is_rejected() {
-    for field in ["role", "loading", "master_repl_offset", "uptime_in_seconds"] {
+    for field in ["run_id", "role", "loading", "master_repl_offset", "uptime_in_seconds"] {
         assert!(ServerInfo::parse(&EMPTY_REPLICA.replace(field, "other")).is_none(), "{field}");
     }
 }
@@ -102,42 +198,4 @@ fn a_reply_counts_only_if_it_is_complete() {
 fn a_huge_value_is_truncated() {
     let reply = format!("*1\r\n$3000000\r\n{}\r\n", "x".repeat(3_000_000));
     assert_eq!(read_reply(&mut reply.as_bytes()).unwrap().len(), 1 << 20);
-}
-
-#[test]
-fn the_last_value_of_a_directive_counts() {
-    let directives = b"port 1\nreplicaof 127.0.0.1 1\n\nport  7000\n# port 2\n\
-                       requirepass \"caf\xe9\"\nreplicaof 192.0.2.1 7000\nreplica-serve-stale-data no";
-    let read = settings("# Both.\nservers='alpha ::1'", directives).unwrap();
-
-    assert_eq!(read.servers, ["alpha", "::1"]);
-    assert_eq!(read.port, 7000);
-    assert_eq!(read.password, b"caf\xe9");
-    assert!(!read.starts_detached);
-    assert!(!read.serves_stale_data);
-}
-
-#[test]
-fn the_password_may_be_in_the_variable_of_either_client() {
-    for name in ["REDISCLI_AUTH", "VALKEYCLI_AUTH"] {
-        let read = settings(&format!("servers=alpha\n{name}=secret"), b"").unwrap();
-        assert_eq!(read.password, b"secret", "{name}");
-    }
-}
-
-#[test]
-fn cli_may_name_a_standard_client_but_no_wrapper() {
-    let place = tempfile::tempdir().unwrap();
-    let folder = place.path().display();
-    fs::write(place.path().join("redis-cli"), "#!/bin/sh\n").unwrap();
-    fs::write(place.path().join("valkey-cli"), "\x7fELF").unwrap();
-    let refusal = |cli| settings(&format!("servers=alpha\nPATH={folder}\ncli={cli}"), b"").err();
-
-    for cli in ["valkey-cli", "redis6-cli", "/nonexistent/redis-cli"] {
-        assert_eq!(refusal(cli), None);
-    }
-    let script = format!("{folder}/redis-cli");
-    for cli in ["with-tls", "'valkey-cli --tls'", "redis-cli", &script] {
-        assert!(refusal(cli).unwrap().contains("remove `cli`"), "{cli}");
-    }
 }

@@ -1,11 +1,16 @@
 //! The state of a server's data, from INFO and from the key of the epoch, and how copies rank.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 /// The number of low bits of a position that hold the replication offset.
 const OFFSET_BITS: u32 = 44;
+const HALF_EPOCH: u64 = 1 << (OFFSET_BITS - 1);
+/// Stands for the offset that the last primary has forgotten. It is above those of its replicas, and
+/// more than any `max_lag` below every copy of the next epoch.
+const LAST_PRIMARY_OFFSET: u64 = HALF_EPOCH - (1 << 32);
 /// The epoch grows as the term does, so that two promotions of the same data differ. But a recovery
 /// raises the term by more than a position can hold.
 const EPOCH_STEP_MAX: u64 = 100;
@@ -21,8 +26,8 @@ pub(crate) struct Dataset {
 }
 
 impl Dataset {
-    /// Returns a number that is higher for newer data, and 0 for an empty server. Keys count too: a
-    /// server that has loaded an AOF, or never had a replica, has the offset 0.
+    /// Returns the epoch and the offset as one number, which is 0 for an empty server. Keys count
+    /// too, because a server that has never had a replica has the offset 0.
     pub(crate) fn progress(&self) -> u64 {
         let base = (self.mark.epoch << OFFSET_BITS) + u64::from(self.info.has_keys);
         base.saturating_add(self.info.offset)
@@ -30,14 +35,37 @@ impl Dataset {
 
     /// Returns the position of `node`, which has this copy.
     pub(crate) fn position(&self, node: &str) -> u64 {
-        // A replica takes its offset from its RDB file, but not from an AOF (`loadDataFromDisk` in
-        // server.c). It may then lack any number of writes, so it ranks half an epoch below the
-        // last primary, beyond any `max_lag`.
-        let has_forgotten_offset = self.info.offset == 0 && self.info.awaits_first_link;
-        if has_forgotten_offset && self.was_replica(node) {
-            return self.progress() - (1 << (OFFSET_BITS - 1));
+        if !self.info.has_forgotten_offset || self.mark.epoch == 0 {
+            return self.progress();
         }
-        self.progress()
+        // A replica may lack any number of writes, so it ranks beyond any `max_lag` below the other
+        // copies of its epoch.
+        let start = (self.mark.epoch << OFFSET_BITS) + u64::from(self.info.has_keys);
+        if self.was_replica(node) { start - HALF_EPOCH } else { start + LAST_PRIMARY_OFFSET }
+    }
+
+    /// Returns `Greater` if this copy is newer than `other`, and `None` if their order is unknown.
+    pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
+        let promotion = |it: &Self| (it.mark.epoch, it.mark.term);
+        if promotion(self) != promotion(other) {
+            return Some(promotion(self).cmp(&promotion(other)));
+        }
+
+        let by_offset = self.progress().cmp(&other.progress());
+        match (self.info.has_forgotten_offset, other.info.has_forgotten_offset) {
+            (false, false) => Some(by_offset),
+            // Before the first promotion, the operator chooses the copy by choosing the master.
+            _ if self.mark.epoch == 0 => Some(by_offset),
+            // Both have loaded the same dump, as after a restore.
+            (true, true) if self.info.sizes == other.info.sizes => Some(Ordering::Equal),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the server of `node` was the primary of its epoch, and has not gone back to a
+    /// snapshot since.
+    pub(super) fn has_whole_epoch(&self, node: &str) -> bool {
+        self.mark.node == node && (self.info.has_aof || !self.info.may_have_restarted)
     }
 
     /// Returns whether the server of `node` was a replica, and has only just started.
@@ -59,7 +87,7 @@ impl Dataset {
 pub(crate) struct EpochMark {
     epoch: u64,
     term: u64,
-    pub(super) node: String,
+    node: String,
 }
 
 impl EpochMark {
@@ -94,6 +122,8 @@ fn decimal(text: &str, digits_max: usize) -> Option<u64> {
 
 /// What the recipe needs of the reply to INFO (`genRedisInfoString` in server.c).
 pub(crate) struct ServerInfo {
+    /// Differs for each start of a server.
+    pub(super) run_id: String,
     pub(super) is_primary: bool,
     pub(super) is_loading: bool,
     /// Whether a replica is receiving a full copy.
@@ -103,11 +133,21 @@ pub(crate) struct ServerInfo {
     pub(super) has_link: bool,
     /// Whether a replica has had no link since its start or its last promotion.
     pub(super) awaits_first_link: bool,
+    /// Like `awaits_first_link`, but not for a demoted primary, which keeps the backlog that it has
+    /// had for its replicas.
+    pub(super) may_have_restarted: bool,
+    /// A replica takes its offset from an RDB file, but not from an AOF (`loadDataFromDisk` in
+    /// server.c). `slave_repl_offset` is then 1. `offset` is 0, or with Redis 8 an estimate that
+    /// omits pings and PUBLISH (`updateReplOffsetAndResetEndOffset` in aof.c).
+    pub(super) has_forgotten_offset: bool,
+    has_aof: bool,
     /// Whether the last attempt to write an RDB file or an AOF has failed.
     pub(super) has_disk_error: bool,
     /// Whether a connected replica has not confirmed all writes.
     pub(crate) has_lagging_replica: bool,
     has_keys: bool,
+    /// The size of the AOF, and the number of keys in each database.
+    sizes: Vec<String>,
     offset: u64,
     /// Negative if the clock has been set back.
     uptime_s: i64,
@@ -119,21 +159,37 @@ impl ServerInfo {
         let fields = Fields(reply.lines().filter_map(|line| line.split_once(':')).collect());
         let offset = fields.number("master_repl_offset")?;
         let caught_up = format!(",offset={offset},");
+        let awaits_first_link = fields.text("master_link_down_since_seconds") == Some("-1");
+        let is_database =
+            |name: &str, value: &str| name.starts_with("db") && value.starts_with("keys=");
+        let sizes = fields
+            .0
+            .iter()
+            .filter(|(name, value)| *name == "aof_current_size" || is_database(name, value));
 
         Some(Self {
+            run_id: fields.text("run_id")?.to_owned(),
             is_primary: fields.text("role")? == "master",
             is_loading: fields.text("loading")? != "0",
             is_copying: fields.text("master_sync_in_progress") == Some("1"),
             primary: fields.text("master_host").map(str::to_owned),
             has_link: fields.text("master_link_status") == Some("up"),
-            awaits_first_link: fields.text("master_link_down_since_seconds") == Some("-1"),
+            awaits_first_link,
+            may_have_restarted: awaits_first_link
+                && fields.text("repl_backlog_active") != Some("1"),
+            has_forgotten_offset: awaits_first_link
+                && fields.text("slave_repl_offset") == Some("1"),
+            has_aof: fields.text("aof_enabled") == Some("1"),
             has_disk_error: fields.any(|name, value| name.ends_with("_status") && value == "err"),
             has_lagging_replica: fields.any(|name, value| {
                 let is_online = name.starts_with("slave") && value.contains("state=online");
                 is_online && !value.contains(&caught_up)
             }),
-            has_keys: fields
-                .any(|name, value| name.starts_with("db") && value.starts_with("keys=")),
+            has_keys: fields.any(is_database),
+            sizes: sizes
+                .filter_map(|(_, value)| value.split(',').next())
+                .map(str::to_owned)
+                .collect(),
             offset,
             uptime_s: fields.number("uptime_in_seconds")?,
         })

@@ -10,14 +10,19 @@
 //! 3. Each promotion raises the epoch, which is stored in a key and so is part of every copy. It is
 //!    the high part of the position. `max_lag_on_failover` therefore excludes a copy of an earlier
 //!    epoch, even while the later copy is switched off.
+//! 4. The voters measure the lag from the position that the master has reported last. A server that
+//!    has restarted, and may not be promoted, therefore reports none, unless only the newest copy
+//!    could profit from a lower one.
 //!
 //! Nodes may still run the shell script of 1.0.0, so the key, the mark file and the positions must
 //! keep their formats. The C files that the comments cite are those of Redis.
 
 mod recipe;
+pub(crate) mod promotion;
 pub(crate) mod dataset;
 pub(crate) mod client;
 pub(crate) mod settings;
+pub(crate) mod server_config;
 
 use std::path::Path;
 use std::{env, io};

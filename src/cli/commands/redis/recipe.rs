@@ -13,7 +13,9 @@ use quorate_system::{atomic_file, clock};
 
 use super::client::{RedisClient, RedisError};
 use super::dataset::{Dataset, EpochMark, ServerInfo};
-use super::settings::{NOWHERE, RedisSettings};
+use super::promotion::{self, Verdict};
+use super::server_config::NOWHERE;
+use super::settings::RedisSettings;
 use crate::terminal::console::Console;
 
 /// The key whose value is the `EpochMark` of the last promotion.
@@ -21,6 +23,10 @@ const KEY: &str = "quorate:epoch";
 /// The server admits this like any write, but then changes and replicates nothing
 /// (`setrangeCommand` in `t_string.c`).
 const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
+/// By default, a primary frees its backlog after an hour without replicas, and its offset then stops
+/// counting bytes (`replicationCron` and `replicationFeedSlaves` in replication.c). Those replicas
+/// would never become outdated.
+const KEEP_BACKLOG: &[&str] = &["CONFIG", "SET", "repl-backlog-ttl", "0"];
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a probe waits for a busy server. Two probes take 30 s, which is the default of
@@ -51,7 +57,7 @@ impl<'a> Recipe<'a> {
             settings,
             server: client_of("127.0.0.1", settings),
             node: env::var(environment::NODE).unwrap_or_default(),
-            mark_file: format!("/run/quorate-redis.{}", settings.port).into(),
+            mark_file: format!("/run/quorate-redis.{}", settings.config.port).into(),
         }
     }
 
@@ -70,13 +76,19 @@ impl<'a> Recipe<'a> {
 
         self.server.patience = BUSY_TIMEOUT;
         let mark = self.own_mark()?.next(term, &self.node).to_string();
-        self.server.ask(&["REPLICAOF", "NO", "ONE"]).map_err(|error| self.explain(&error))?;
+        self.server
+            .ask(&["REPLICAOF", "NO", "ONE"])
+            .map_err(|error| self.settings.explain(&error))?;
         atomic_file::replace(&self.mark_file, format!("{mark}\n").as_bytes(), 0o644)
             .map_err(|error| self.file_error("write", &error))?;
 
         if let Err(why) = self.store_mark(&mark) {
             console
                 .note(&format!("the epoch will be stored when the server accepts writes: {why}"));
+        }
+        if let Err(why) = self.server.ask(KEEP_BACKLOG) {
+            let config = &self.settings.config_path;
+            console.note(&format!("make sure that {config} has `repl-backlog-ttl 0`: {why}"));
         }
         Ok(())
     }
@@ -94,7 +106,7 @@ impl<'a> Recipe<'a> {
         let demoted = self.server.ask(&["REPLICAOF", host, port]);
         if let Err(error) = demoted.and_then(|_| self.server.ask(&["CLIENT", "UNPAUSE"])) {
             if self.is_rejected_by_primary(&error)? {
-                return Err(self.explain(&error));
+                return Err(self.settings.explain(&error));
             }
             console.note(&format!("cannot demote the server: {error}"));
         }
@@ -104,7 +116,7 @@ impl<'a> Recipe<'a> {
     /// Pauses writes, and waits until the connected replicas have all earlier ones.
     fn drain(&mut self) -> Result<(), String> {
         let paused = self.server.ask_once(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"]);
-        paused.map_err(|error| self.explain(&error))?;
+        paused.map_err(|error| self.settings.explain(&error))?;
 
         let has_lag = || self.own_info().map(|info| info.has_lagging_replica);
         if clock::retry(DRAIN_TIMEOUT, DRAIN_INTERVAL, has_lag, |lag| *lag == Ok(true))? {
@@ -116,7 +128,7 @@ impl<'a> Recipe<'a> {
     /// Makes the server a replica of the master's server, and waits for the copy.
     pub(super) fn follow(&mut self) -> Result<(), String> {
         let host = master_host()?;
-        let port = self.settings.port.to_string();
+        let port = self.settings.config.port.to_string();
         // The file remains if an operator has waived a failed `demote`.
         self.remove_mark_file()?;
 
@@ -136,7 +148,7 @@ impl<'a> Recipe<'a> {
             if retries > FOLLOW_RETRIES_MAX {
                 return self.check_replica().map_err(|why| match order {
                     Ok(_) => why,
-                    Err(error) => self.explain(&error),
+                    Err(error) => self.settings.explain(&error),
                 });
             }
             self.pause(FOLLOW_INTERVAL);
@@ -150,6 +162,13 @@ impl<'a> Recipe<'a> {
         let info = self.own_info()?;
         if info.primary != Some(host) {
             return Err(format!("the server is not a replica of {master}"));
+        }
+        if !info.has_link && self.settings.config.replicates_over_tls {
+            let config = &self.settings.config_path;
+            return Err(format!(
+                "the replica uses TLS, but quorate gives it the plain `port` of {master}: set \
+                 `tls-replication no` in {config}, and restart the server"
+            ));
         }
         if !info.has_link {
             return Err(format!("the replica has no link to {master}: read the log of the server"));
@@ -196,13 +215,15 @@ impl<'a> Recipe<'a> {
     }
 
     pub(super) fn health(&mut self) -> Result<(), String> {
-        let config = &self.settings.config;
-        if !self.settings.starts_detached {
+        let config = &self.settings.config_path;
+        if !self.settings.config.starts_detached {
             let line = format!("replicaof {}", NOWHERE.join(" "));
-            return Err(format!("a restart could empty the replicas: add `{line}` to {config}"));
+            return Err(format!(
+                "a restart could empty the replicas: add `{line}` to the end of {config}"
+            ));
         }
-        if !self.settings.serves_stale_data {
-            let remedy = format!("remove replica-serve-stale-data from {config}");
+        if self.settings.config.refuses_stale_reads {
+            let remedy = format!("end {config} with `replica-serve-stale-data yes`");
             return Err(format!("the epoch cannot be read: {remedy}"));
         }
 
@@ -212,7 +233,7 @@ impl<'a> Recipe<'a> {
         let info = match read_info(&mut self.server) {
             Ok(info) => info,
             Err(error) if self.is_rejected_by_primary(&error)? => return Ok(()),
-            Err(error) => return Err(self.explain(&error)),
+            Err(error) => return Err(self.settings.explain(&error)),
         };
 
         // After a disk error, PING fails as a write would, also on a replica (`processCommand` in
@@ -225,75 +246,80 @@ impl<'a> Recipe<'a> {
         }
 
         let has_lost_role = was_promoted && !info.is_primary;
-        self.check_data(info)?;
+        let has_twin = self.check_data(info)?;
         // A handover is faster than the restart of the steps that `check_primary` would cause.
-        if has_lost_role && self.is_promoted()? {
+        if has_lost_role && has_twin && self.is_promoted()? {
             return Err("the primary has restarted, or was demoted by hand".to_owned());
         }
         Ok(())
     }
 
-    /// Reports the rejection that the other probes tolerate, because no restart or move would help.
+    /// Reports the faults that the other probes tolerate, because no restart or move would help.
     pub(super) fn audit(&mut self) -> Result<(), String> {
         if self.is_promoted()?
             && let Err(error @ RedisError::Rejected(_)) = self.server.ask(&["PING"])
         {
-            return Err(self.explain(&error));
+            return Err(self.settings.explain(&error));
         }
-        Ok(())
+        self.settings.config.flaw.clone().map_or(Ok(()), Err)
     }
 
     pub(super) fn position(&mut self) -> Result<u64, String> {
-        let own = read_dataset(&mut self.server).map_err(|error| self.explain(&error))?;
+        let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
+        if own.info.may_have_restarted
+            && let Verdict { obstacle: Some(obstacle), withholds_position: true, .. } =
+                self.compare_with_others(&own)?
+        {
+            return Err(obstacle.to_string());
+        }
         Ok(own.position(&self.node))
     }
 
     fn check_promotable(&mut self) -> Result<(), String> {
         let info = self.own_info()?;
-        self.check_data(info)
+        self.check_data(info).map(|_has_twin| ())
     }
 
-    /// Fails if a promotion of the server, which has reported `info`, could overwrite newer data
-    /// (rule 2).
-    fn check_data(&mut self, info: ServerInfo) -> Result<(), String> {
+    /// Fails if a promotion of the server, which has reported `info`, could overwrite newer data.
+    /// Otherwise returns whether another server was found to have the same data.
+    fn check_data(&mut self, info: ServerInfo) -> Result<bool, String> {
         if info.is_loading {
             return Err("the server is loading its data".to_owned());
         }
         if !info.awaits_first_link {
-            return Ok(());
+            return Ok(false);
         }
 
         let own = Dataset { info, mark: self.own_mark()? };
-        let since_boot = Duration::from_nanos(clock::now().boot_ns);
+        let verdict = self.compare_with_others(&own)?;
+        verdict.obstacle.map_or(Ok(verdict.has_twin), |obstacle| Err(obstacle.to_string()))
+    }
+
+    fn compare_with_others(&mut self, own: &Dataset) -> Result<Verdict, String> {
         self.server.patience = ANSWER_TIMEOUT;
         // The other servers may take longer than this server's `timeout` for idle clients.
         self.server.disconnect();
+        let settings = self.settings;
+        let mut others: Vec<_> = settings
+            .servers
+            .iter()
+            .map(|host| (host.as_str(), read_dataset(&mut client_of(host, settings))))
+            .collect();
+        others.retain(|(_, answer)| {
+            !answer.as_ref().is_ok_and(|it| it.info.run_id == own.info.run_id)
+        });
 
-        for host in &self.settings.servers {
-            let why = match read_dataset(&mut client_of(host, self.settings)) {
-                Ok(other) if other.progress() <= own.progress() => continue,
-                // This server may have been promoted meanwhile, and be the source of that data.
-                Ok(_) if self.own_info()?.is_primary => return Ok(()),
-                Ok(_) => format!("this server has not caught up with {host}, which has newer data"),
-                Err(RedisError::NotListening(_)) if own.progress() == 0 => format!(
-                    "this server is empty, and {host} does not answer: start that server, or see \
-                     redis.md"
-                ),
-                Err(RedisError::NotListening(_)) => {
-                    if !own.awaits_last_primary(&self.node, since_boot) {
-                        continue;
-                    }
-                    format!(
-                        "{host} does not answer, and the last primary, {}, may have saved more: \
-                         this server waits for two minutes from its start",
-                        own.mark.node
-                    )
-                }
-                Err(error) => format!("{host} may have newer data: {error}"),
-            };
-            return Err(why);
+        // `promote` continues on this connection, so it promotes the process that was compared.
+        let info = self.own_info()?;
+        if info.run_id != own.info.run_id {
+            return Err("the server has just restarted".to_owned());
         }
-        Ok(())
+        // This server may have been promoted meanwhile, and be the source of their data.
+        if info.is_primary {
+            others.clear();
+        }
+        let since_boot = Duration::from_nanos(clock::now().boot_ns);
+        Ok(promotion::decide(own, &self.node, since_boot, &others))
     }
 
     /// Returns whether `error` only means that the promoted server rejects this client. The probes
@@ -302,26 +328,17 @@ impl<'a> Recipe<'a> {
         Ok(matches!(error, RedisError::Rejected(_)) && self.is_promoted()?)
     }
 
-    /// Returns the message for an error of this machine's server.
-    fn explain(&self, error: &RedisError) -> String {
-        if let RedisError::Rejected(reply) = error {
-            let config = &self.settings.config;
-            return format!("the server rejects quorate: compare it with {config}: {reply}");
-        }
-        format!("the server does not answer: {error}")
-    }
-
     fn pause(&mut self, span: Duration) {
         self.server.disconnect();
         clock::pause(span);
     }
 
     fn own_info(&mut self) -> Result<ServerInfo, String> {
-        read_info(&mut self.server).map_err(|error| self.explain(&error))
+        read_info(&mut self.server).map_err(|error| self.settings.explain(&error))
     }
 
     fn own_mark(&mut self) -> Result<EpochMark, String> {
-        read_mark(&mut self.server).map_err(|error| self.explain(&error))
+        read_mark(&mut self.server).map_err(|error| self.settings.explain(&error))
     }
 
     fn store_mark(&mut self, mark: &str) -> Result<(), RedisError> {
@@ -357,7 +374,7 @@ impl<'a> Recipe<'a> {
 }
 
 fn client_of<'a>(host: &str, settings: &'a RedisSettings) -> RedisClient<'a> {
-    let server = HostPort { host: host.to_owned(), port: settings.port };
+    let server = HostPort { host: host.to_owned(), port: settings.config.port };
     RedisClient::new(server, &settings.password, ANSWER_TIMEOUT)
 }
 

@@ -1,22 +1,22 @@
-//! The settings file of the recipe, and the directives that it needs from the server's
-//! configuration. Every task reads both files, so a change needs no reload.
+//! The settings file of the recipe. Every task reads that file and the server's configuration, so a
+//! change needs no reload.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_config::wire::environment;
 use quorate_node::probes::command::{CommandRunner, ProbeCommand};
-use quorate_supervisor::oneshot::{ExitStatus, last_line};
+use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::poll::Deadline;
 
-/// The arguments of REPLICAOF for an address at which nothing listens.
-pub(super) const NOWHERE: [&str; 2] = ["127.0.0.1", "1"];
+use super::client::RedisError;
+use super::server_config::ServerConfig;
+
 const CONFIG_DEFAULT: &str = "/etc/redis/redis.conf";
-const PORT_DEFAULT: u16 = 6379;
 /// The variables of the settings file that have an effect.
 const VARIABLES: [&str; 6] =
     ["servers", "config", "cli", "PATH", "REDISCLI_AUTH", "VALKEYCLI_AUTH"];
@@ -31,16 +31,13 @@ type Variables = BTreeMap<String, String>;
 pub(crate) struct RedisSettings {
     /// The hosts of all servers, including this machine's.
     pub(crate) servers: Vec<String>,
+    /// The path of the settings file.
+    path: String,
     /// The path of the server's configuration.
-    pub(super) config: String,
-    /// The port of all servers.
-    pub(crate) port: u16,
+    pub(super) config_path: String,
+    pub(crate) config: ServerConfig,
     /// Empty if the servers need none.
     pub(crate) password: Vec<u8>,
-    /// Whether the server starts as a replica of `NOWHERE`.
-    pub(crate) starts_detached: bool,
-    /// Whether a replica without a link answers reads.
-    pub(crate) serves_stale_data: bool,
 }
 
 impl RedisSettings {
@@ -49,8 +46,8 @@ impl RedisSettings {
         let variables = read_variables(path).map_err(|why| format!("cannot read {file}: {why}"))?;
         let variable = |name| variables.get(name).map(String::as_str).filter(|it| !it.is_empty());
 
-        let hosts = variable("servers").unwrap_or_default().split_whitespace();
-        let servers: Vec<String> = hosts.map(str::to_owned).collect();
+        let hosts = variable("servers").unwrap_or_default().replace(',', " ");
+        let servers: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();
         if servers.is_empty() {
             return Err(format!("{file} names no `servers`: see redis.md"));
         }
@@ -63,57 +60,49 @@ impl RedisSettings {
             ));
         }
 
-        let config = variable("config").unwrap_or(CONFIG_DEFAULT);
-        let mut settings = Self {
-            servers,
-            config: config.to_owned(),
-            port: PORT_DEFAULT,
-            password: Vec::new(),
-            starts_detached: false,
-            serves_stale_data: true,
-        };
-        settings
-            .read_directives()
-            .map_err(|error| format!("cannot read {config}: {error}; check `config` in {file}"))?;
+        let config_path = variable("config").unwrap_or(CONFIG_DEFAULT).to_owned();
+        let config = ServerConfig::read(Path::new(&config_path)).map_err(|error| {
+            format!("cannot read {config_path}: {error}; check `config` in {file}")
+        })?;
 
-        // The clients read these variables (see their `--help`), so a file for 1.0.0 may set one.
-        if settings.password.is_empty() {
-            let password = variable("VALKEYCLI_AUTH").or(variable("REDISCLI_AUTH"));
-            settings.password = password.unwrap_or_default().into();
+        let mut password = config.password.clone();
+        if password.is_empty() {
+            // These are the variables of the standard clients (see their `--help`).
+            let given = variable("VALKEYCLI_AUTH").or(variable("REDISCLI_AUTH"));
+            password = given.unwrap_or_default().into();
         }
-        Ok(settings)
+        Ok(Self { servers, path: file.to_string(), config_path, config, password })
     }
 
-    /// Reads the server's configuration, without its includes. The last value of a directive
-    /// counts (`loadServerConfigFromString` in config.c).
-    fn read_directives(&mut self) -> io::Result<()> {
-        let mut file = BufReader::new(File::open(&self.config)?);
-
-        while let Some(first) = file.fill_buf()?.first() {
-            // The shipped file has thousands of comment lines, and every probe reads it.
-            if matches!(first, b'#' | b'\n') {
-                file.skip_until(b'\n')?;
-                continue;
-            }
-
-            let mut line = Vec::new();
-            file.read_until(b'\n', &mut line)?;
-            line.retain(|byte| *byte != b'"');
-            let Some(space) = line.iter().position(|byte| *byte == b' ') else { continue };
-
-            let value = line[space..].trim_ascii();
-            match &line[..space] {
-                b"port" => {
-                    let port = String::from_utf8_lossy(value).parse();
-                    self.port = port.map_err(|_| io::Error::other("`port` is invalid"))?;
-                }
-                b"requirepass" => self.password = value.to_vec(),
-                b"replicaof" => self.starts_detached = value == NOWHERE.join(" ").as_bytes(),
-                b"replica-serve-stale-data" => self.serves_stale_data = value != b"no",
-                _ => {}
-            }
+    /// Returns the message for an error of this machine's server.
+    pub(crate) fn explain(&self, error: &RedisError) -> String {
+        let Self { path, config_path, config, .. } = self;
+        if config.port == 0 {
+            return format!(
+                "the server has `port 0`, and quorate uses neither TLS nor a Unix socket: set a \
+                 `port` in {config_path}, and restart the server"
+            );
         }
-        Ok(())
+        let RedisError::Rejected(reply) = error else {
+            return format!("the server does not answer: {error}");
+        };
+
+        let advice = if reply.starts_with("NOPERM") {
+            format!("allow the user `default` all commands and keys in the ACL: {reply}")
+        } else if reply.starts_with("NOAUTH") && config.has_acl {
+            let (name, file) = if config.password.is_empty() {
+                ("REDISCLI_AUTH", path)
+            } else {
+                ("requirepass", config_path)
+            };
+            format!(
+                "an ACL defines the user `default`: switch that user on, and set `{name}` in \
+                 {file} to its password"
+            )
+        } else {
+            format!("compare it with {config_path}: {reply}")
+        };
+        format!("the server rejects quorate: {advice}")
     }
 }
 
@@ -122,6 +111,7 @@ impl RedisSettings {
 fn read_variables(path: &Path) -> io::Result<Variables> {
     let bytes = fs::read(path)?;
     let text = String::from_utf8_lossy(&bytes);
+    let text = text.trim_start_matches('\u{feff}');
     let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
 
     match lines.map(literal_assignment).collect() {
@@ -136,7 +126,7 @@ fn literal_assignment(line: &str) -> Option<(String, String)> {
     let quoted = ['"', '\''].into_iter().find_map(|it| word.strip_prefix(it)?.strip_suffix(it));
     let value = quoted.unwrap_or(word);
 
-    let punctuation = if quoted.is_some() { "._-:/% " } else { "._-:/%" };
+    let punctuation = if quoted.is_some() { "._-:/%, " } else { "._-:/%," };
     let is_literal = value.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c));
     (is_literal && VARIABLES.contains(&name)).then(|| (name.to_owned(), value.to_owned()))
 }
@@ -158,11 +148,24 @@ fn evaluate(path: &Path) -> io::Result<Variables> {
 
     let printed = String::from_utf8_lossy(&ran.stdout);
     if ran.end != ExitStatus::Code(0) || printed.matches('\0').count() != VARIABLES.len() {
-        let why = last_line(&ran.stderr).unwrap_or("the shell has not reached its end".to_owned());
-        return Err(io::Error::other(why));
+        // The shell's own message may quote a password.
+        let line = failed_line(&String::from_utf8_lossy(&ran.stderr), &file);
+        let place = line.map_or("before its end".to_owned(), |it| format!("at line {it}"));
+        return Err(io::Error::other(format!(
+            "the shell has stopped {place}: write each setting as NAME='VALUE', without spaces \
+             around `=`"
+        )));
     }
     let pairs = VARIABLES.into_iter().zip(printed.split('\0'));
     Ok(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+/// Returns the number of the line of `file` that a shell has complained about. dash writes
+/// `sh: 2: FILE: …`, and bash and BusyBox write `FILE: line 2: …`.
+fn failed_line(complaint: &str, file: &str) -> Option<u32> {
+    let (before, after) = complaint.lines().find_map(|line| line.split_once(file))?;
+    let numbered = after.strip_prefix(": line ").or(before.strip_prefix("sh: "))?;
+    numbered.split_once(':')?.0.parse().ok()
 }
 
 /// Returns whether `cli` is anything but a standard client, which need not be installed. A wrapper

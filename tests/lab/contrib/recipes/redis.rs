@@ -76,6 +76,7 @@ fn a_primary_that_rejects_quorate_passes_its_probes_and_is_not_taken_for_demoted
     let Some(server) = Server::start() else { return };
     server.task("promote").printed();
     assert_eq!(server.ask("GET quorate:epoch"), "7 7 alpha\n");
+    assert_eq!(server.ask("CONFIG GET repl-backlog-ttl"), "repl-backlog-ttl\n0\n");
 
     // The subscriber takes the only slot.
     let subscribe = ["redis-cli", "-a", "secret", "SUBSCRIBE", "news"];
@@ -115,6 +116,10 @@ fn a_settings_file_may_use_the_shell() {
     server.write_settings("export REDISCLI_AUTH=$(echo secret)\nn=192.0.2; servers=$n.2 # bravo");
     server.task("health").refused(1, &["this server is empty, and 192.0.2.2 does not answer"]);
 
-    server.write_settings("servers=$undefined");
-    server.task("health").refused(1, &["cannot read", "undefined"]);
+    for line in ["servers=$hunter2", "REDISCLI_AUTH= hunter2", "REDISCLI_AUTH=a(hunter2"] {
+        server.write_settings(line);
+        let outcome = server.task("health");
+        assert!(!outcome.stderr.contains("hunter2"), "{}", outcome.stderr);
+        outcome.refused(1, &["cannot read", "at line 2"]);
+    }
 }

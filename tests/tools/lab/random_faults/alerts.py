@@ -26,7 +26,7 @@ class Alerts:
 
         server = http.server.ThreadingHTTPServer((address, PORT), Handler)
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        host.ask(f"contact add phone webhook=http://{address}:{PORT}/")
+        host.ask(f"contact add phone webhook=http://{address}:{PORT}/ --default")
 
     def receive(self, notice: dict[str, str]) -> None:
         message = f"{notice['check']} is {notice['state']} ({notice['severity']}): {notice['reason']}"

@@ -21,12 +21,15 @@ from .history import Fault, History, now, tell
 POWER = ("power_cut", "reboot")
 # The first cuts a host off from all, the second only from the other nodes, and the third its server from the others.
 NETWORK = ("cut_cable", "partition", "closed_port")
+# The faults that keep writes from a replica, as far as a recipe has them.
+DETACHING = ("power_cut", "partition", "closed_port", "stop", "wrong_password")
 # Below and above the time of a failover, and the time in which the voters learn a position.
 PAUSES_S = (0, 0, 0.5, 2, 4, 8, 12)
 # Longer than a recipe waits for a late machine.
 LATE_S, LATE_CHANCE = 130, 0.01
 # The operator reads the alerts only after this time, so that an outage can end by itself.
 OPERATOR_DELAY_S = 60
+UNTOLD_MAX_S = 120
 RECOVERY_MAX_S = 420
 
 
@@ -63,16 +66,23 @@ class Driver:
         hosts = sorted(self.database.hosts, key=lambda it: it.name != primary)
         servers = [it for it in hosts if it in self.database.servers]
 
-        for _ in range(dice.randint(2, 5)):
-            kind = dice.choice([*self.injections, "blackout"])
+        # Data is at risk only while the copies differ.
+        if dice.random() < 0.6:
+            self.inject(dice.choice([it for it in DETACHING if it in self.injections]), dice.choice(servers[1:]))
+            if dice.random() < 0.6:
+                self.writer.wants_burst.set()
+            time.sleep(dice.choice((2, 8, 8, 20)))
+
+        for _ in range(dice.randint(2, 4)):
+            kind = dice.choice([*self.injections, "blackout", "blackout"])
             if kind == "blackout":
                 for host in dice.sample(hosts, len(hosts)):
                     self.inject("power_cut", host)
                     time.sleep(dice.choice((0, 0, 0, 2, 8)))
             else:
                 targets = hosts if kind in (*POWER, "cut_cable", "partition") else servers
-                self.inject(kind, dice.choice(targets))
-            if dice.random() < 0.5:
+                self.inject(kind, dice.choice([*targets, servers[0]]))
+            if dice.random() < 0.3:
                 self.writer.wants_burst.set()
             time.sleep(dice.choice(PAUSES_S))
             if self.lasting and dice.random() < 0.25:
@@ -138,7 +148,7 @@ class Driver:
             if has_recovered():
                 return True
             if now() > last_look + OPERATOR_DELAY_S:
-                self.follow_advice()
+                self.follow_advice(healed)
                 last_look = now()
             return False
 
@@ -146,10 +156,12 @@ class Driver:
         until("a write reaches all servers", is_over, patience=RECOVERY_MAX_S, pause=1)
         tell(f"recovered after {now() - healed:.0f} s")
 
-    def follow_advice(self) -> None:
+    def follow_advice(self, healed: float) -> None:
         """Without an alert, the operator sleeps. An alert is not repeated when its cause changes, so the operator also
         reads `quorate status`."""
         if not (alerts := self.alerts.text()):
+            if now() > healed + UNTOLD_MAX_S:
+                fail("the database has not recovered, and no alert is open")
             return
         status = self.database.hosts[0].try_asking("status").stdout
         tell(f"the operator reads:\n{alerts}\n{status}")

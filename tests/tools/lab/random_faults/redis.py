@@ -105,7 +105,8 @@ class Redis:
         newest = max(self.servers, key=lambda it: (self.readings[it.name][-1].latest(), it.name == master))
         if newest.name != master and re.search(r"quorate transfer \w+ --force", advice):
             tell(f"the operator forces {newest.name}")
-            newest.ask(f"transfer {newest.name} --force --wait 0s")
+            # The command fails if the service needs the second remedy too.
+            newest.try_asking(f"transfer {newest.name} --force --wait 0s")
             return True
         if newest.name == master and "stop the other servers" in advice:
             tell(f"the operator stops all servers but {newest.name}")
