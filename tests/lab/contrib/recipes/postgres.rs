@@ -10,6 +10,10 @@ use crate::lab::support::weights;
 use crate::support::command::{QUORATE, run};
 use crate::support::load::await_room;
 
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/postgres");
+/// Other tests run at the same time, and can delay the probes of a sound server.
+const PATIENT_PROBES: &str = "QUORATE_LAB_PROBE_TIMEOUT=1m";
+
 #[test]
 fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mistakes() {
     await_room(weights::POSTGRESQL);
@@ -19,7 +23,6 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
         return;
     }
 
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/postgres");
     let faults = [
         "full_connections",
         "lagging_standby",
@@ -27,8 +30,32 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
         "files_beside_tablespace",
         "interrupted_rewind",
     ];
-    // Other tests run at the same time, and can delay the probes of a sound server.
-    let line = ["env", "QUORATE_LAB_PROBE_TIMEOUT=1m", script, QUORATE, "three"];
+    let line = ["env", PATIENT_PROBES, SCRIPT, QUORATE, "three"];
     let printed = run(&[], line.into_iter().chain(faults)).printed();
     assert!(printed.contains("ok: 5 faults, 0 of "), "{printed}");
+}
+
+/// The seed has a transfer, a partition and a restart.
+#[test]
+fn three_postgresql_servers_keep_every_commit_under_random_faults() {
+    play_round("three", "3000");
+}
+
+/// The seed has closed ports, a transfer, a lost data directory and a shutdown.
+#[test]
+fn two_postgresql_servers_lose_only_what_the_page_allows_under_random_faults() {
+    play_round("two", "2001");
+}
+
+fn play_round(layout: &str, seed: &str) {
+    await_room(weights::POSTGRESQL);
+    if require(&["pg_createcluster", "python3", "nft"]).is_none()
+        || Machine::alone("systemd").is_none()
+    {
+        return;
+    }
+
+    let line = ["env", PATIENT_PROBES, SCRIPT, QUORATE, layout, "random", seed, "1"];
+    let printed = run(&[], line).printed();
+    assert!(printed.contains("\nok: "), "{printed}");
 }

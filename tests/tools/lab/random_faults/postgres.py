@@ -16,6 +16,8 @@ SERVICE_FILE = "/etc/quorate/services/postgres.yaml"
 STREAMS = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'quorate_replica'"
 # The writes of this time come on top of the lag limit.
 UNREPORTED_S = 5
+# A primary that is cut off from the other nodes also commits until its lease ends.
+UNREPORTED_WHEN_CUT_OFF_S = 9
 # The faults in which a primary cannot send its last WAL.
 CRASHES = ("power_cut", "crash", "crashed_child", "empty_return")
 # The faults in which a standby receives none.
@@ -114,7 +116,10 @@ class Postgres:
         if self.is_synchronous or old == new:
             return None
 
-        reported = [it for it in loss.writes if it.at < loss.before.at - UNREPORTED_S]
+        absent = {it.host for it in history.between(loss.before.at, loss.before.at, (*POWER, "cut_cable", "partition"))}
+        is_cut_off = len(absent - {old}) == 2 or history.between(loss.before.at, loss.before.at, ["partition"], old)
+        unreported_s = UNREPORTED_WHEN_CUT_OFF_S if is_cut_off else UNREPORTED_S
+        reported = [it for it in loss.writes if it.at < loss.before.at - unreported_s]
         if sum(it.size for it in reported) > LAG_LIMIT:
             return None
         if history.between(*span, (*CRASHES, *NETWORK), old) or history.between(*span, INTERRUPTIONS, new):
