@@ -91,12 +91,12 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
         ("alpha", "aof 1641, other-aof 103667", "promoted"),
         ("alpha", "aof 0, other-aof 0 4 10 bravo", "behind"),
         // A replica has loaded an AOF.
-        ("bravo", "other-aof 103667, aof 1641", "incomparable"),
-        ("bravo", "other-aof 0, aof 0, empty", "incomparable"),
+        ("bravo", "other-aof 103667, aof 1641", "incomparable, no position"),
+        ("bravo", "other-aof 0, aof 0, empty", "incomparable, no position"),
         ("bravo", "aof 90, linked 50, empty", "incomparable, no position"),
         ("bravo", "aof 0, empty", "promoted"),
         ("alpha", "demoted 70, aof 90", "promoted"),
-        ("alpha", "snapshot 70, aof 0", "incomparable"),
+        ("alpha", "snapshot 70, aof 0", "incomparable, no position"),
         // A snapshot from before the first replica has connected.
         ("alpha", "offsetless 0, linked 50", "incomparable, no position"),
         // A restored dump, and a new installation.
@@ -108,6 +108,8 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
         ("alpha", "empty, linked 70, snapshot 50", "behind"),
         ("alpha", "empty, linked 50, linked 70", "behind, no position"),
         ("alpha", "empty, linked 50, aof 0", "behind, no position"),
+        ("alpha", "empty, aof 0, other-aof 0", "behind, no position"),
+        ("alpha", "empty, aof 0", "behind"),
         ("alpha", "empty, snapshot 50, silent", "behind, no position"),
         // Another server does not answer.
         ("alpha", "empty, silent", "empty, no position"),

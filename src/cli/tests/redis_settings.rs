@@ -112,7 +112,13 @@ fn a_bad_line_is_skipped_and_reported_by_its_number() {
     let cycle = format!("include {}/*", place.path().display());
     fs::write(place.path().join("cycle.conf"), format!("\n{cycle}\n{cycle}")).unwrap();
 
-    for line in ["masterauth 'secret", "port secret", "include /nonexistent/secret", &cycle] {
+    for line in [
+        "masterauth 'secret",
+        "port secret",
+        "include nonexistent/secret",
+        "include [[:digit:]]",
+        &cycle,
+    ] {
         let read = config(&format!("# A comment.\n{line}\nport 7000"));
         let flaw = read.flaw.unwrap();
         assert!(flaw.contains(".conf:2: ") && !flaw.contains("secret"), "{flaw}");

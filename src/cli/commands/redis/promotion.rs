@@ -23,13 +23,25 @@ pub(crate) struct Verdict {
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Obstacle {
     BehindPrimary(String),
-    Unreadable(String, String),
     Behind(String),
     /// This server was the last primary, but has forgotten its offset.
     ProbablyAhead(String),
     Incomparable(String),
+    Unreadable(String, String),
     EmptyBesideSilent(String),
     AwaitsLastPrimary(String),
+}
+
+impl Verdict {
+    /// Returns whether the data of a server that has answered is an obstacle, which no further answer
+    /// could remove.
+    pub(super) fn is_final(&self) -> bool {
+        use Obstacle::{Behind, BehindPrimary, Incomparable, ProbablyAhead};
+        matches!(
+            self.obstacle,
+            Some(BehindPrimary(_) | Behind(_) | ProbablyAhead(_) | Incomparable(_))
+        )
+    }
 }
 
 /// Judges `own`, the copy of `node`, whose machine has been up for `since_boot`.
@@ -79,7 +91,7 @@ pub(crate) fn decide(
         None => false,
         // Without a position this node could not be elected, and other services would wait too.
         Some(Obstacle::AwaitsLastPrimary(_)) => needs_lag_limits,
-        Some(_) => needs_lag_limits || !have_all_answered,
+        Some(_) => needs_lag_limits || !copies().any(is_newest),
     };
     let has_twin = copies().any(|it| own.compare(it) == Some(Ordering::Equal));
     Verdict { obstacle, withholds_position, has_twin }
@@ -106,7 +118,8 @@ impl fmt::Display for Obstacle {
             Self::Incomparable(host) => write!(
                 f,
                 "cannot compare the data with {host}: if no server takes over, run `quorate \
-                 transfer NODE --force`, and stop the other servers"
+                 transfer NODE --force`, and stop the other servers for two minutes; read redis.md \
+                 first"
             ),
             Self::EmptyBesideSilent(host) => write!(
                 f,

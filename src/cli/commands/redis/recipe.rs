@@ -29,6 +29,9 @@ const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
 const KEEP_BACKLOG: &[&str] = &["CONFIG", "SET", "repl-backlog-ttl", "0"];
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The other servers get this time first, so that a machine that is off does not delay a handover to
+/// one that answers.
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a probe waits for a busy server. Two probes take 30 s, which is the default of
 /// Sentinel's `down-after-milliseconds` (sentinel.conf).
 const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -55,7 +58,7 @@ impl<'a> Recipe<'a> {
     pub(super) fn new(settings: &'a RedisSettings) -> Self {
         Self {
             settings,
-            server: client_of("127.0.0.1", settings),
+            server: client_of("127.0.0.1", settings, ANSWER_TIMEOUT),
             node: env::var(environment::NODE).unwrap_or_default(),
             mark_file: format!("/run/quorate-redis.{}", settings.config.port).into(),
         }
@@ -268,7 +271,7 @@ impl<'a> Recipe<'a> {
         let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
         if own.info.may_have_restarted
             && let Verdict { obstacle: Some(obstacle), withholds_position: true, .. } =
-                self.compare_with_others(&own)?
+                self.compare_with_others(&own, |it| it.is_final() || it.has_twin)?
         {
             return Err(obstacle.to_string());
         }
@@ -291,11 +294,21 @@ impl<'a> Recipe<'a> {
         }
 
         let own = Dataset { info, mark: self.own_mark()? };
-        let verdict = self.compare_with_others(&own)?;
+        let verdict = self.compare_with_others(&own, Verdict::is_final)?;
         verdict.obstacle.map_or(Ok(verdict.has_twin), |obstacle| Err(obstacle.to_string()))
     }
 
-    fn compare_with_others(&mut self, own: &Dataset) -> Result<Verdict, String> {
+    /// Waits for slow servers unless the verdict without them `suffices`.
+    fn compare_with_others(
+        &mut self,
+        own: &Dataset,
+        suffices: fn(&Verdict) -> bool,
+    ) -> Result<Verdict, String> {
+        let first = self.compare_within(own, FIRST_ANSWER_TIMEOUT)?;
+        if suffices(&first) { Ok(first) } else { self.compare_within(own, ANSWER_TIMEOUT) }
+    }
+
+    fn compare_within(&mut self, own: &Dataset, patience: Duration) -> Result<Verdict, String> {
         self.server.patience = ANSWER_TIMEOUT;
         // The other servers may take longer than this server's `timeout` for idle clients.
         self.server.disconnect();
@@ -303,7 +316,7 @@ impl<'a> Recipe<'a> {
         let mut others: Vec<_> = settings
             .servers
             .iter()
-            .map(|host| (host.as_str(), read_dataset(&mut client_of(host, settings))))
+            .map(|host| (host.as_str(), read_dataset(&mut client_of(host, settings, patience))))
             .collect();
         others.retain(|(_, answer)| {
             !answer.as_ref().is_ok_and(|it| it.info.run_id == own.info.run_id)
@@ -373,9 +386,9 @@ impl<'a> Recipe<'a> {
     }
 }
 
-fn client_of<'a>(host: &str, settings: &'a RedisSettings) -> RedisClient<'a> {
+fn client_of<'a>(host: &str, settings: &'a RedisSettings, patience: Duration) -> RedisClient<'a> {
     let server = HostPort { host: host.to_owned(), port: settings.config.port };
-    RedisClient::new(server, &settings.password, ANSWER_TIMEOUT)
+    RedisClient::new(server, &settings.password, patience)
 }
 
 fn read_dataset(server: &mut RedisClient<'_>) -> Result<Dataset, RedisError> {

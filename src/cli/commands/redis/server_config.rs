@@ -108,9 +108,15 @@ impl ServerConfig {
     /// A pattern need not match any file.
     fn include(&mut self, name: &OsStr) -> io::Result<()> {
         let Some(pattern) = name.to_str().filter(|it| it.contains(['*', '?', '['])) else {
-            return self.read_file(&self.directory.join(name));
+            let advice =
+                if Path::new(name).is_relative() { "; give its absolute path" } else { "" };
+            let read = self.read_file(&self.directory.join(name));
+            return read.map_err(|error| io::Error::other(format!("{error}{advice}")));
         };
 
+        if pattern.contains("[:") {
+            return Err(io::Error::other("write the character class as a range, such as [0-9]"));
+        }
         let directory = glob::Pattern::escape(&self.directory.to_string_lossy());
         // In glob(3), two stars mean no more than one, and `^` negates as `!` does.
         let pattern = Path::new(&directory).join(pattern.replace("**", "*").replace("[^", "[!"));

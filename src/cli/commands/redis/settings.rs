@@ -46,6 +46,15 @@ impl RedisSettings {
         let variables = read_variables(path).map_err(|why| format!("cannot read {file}: {why}"))?;
         let variable = |name| variables.get(name).map(String::as_str).filter(|it| !it.is_empty());
 
+        // Messages quote these two values.
+        for name in ["servers", "config"] {
+            if variable(name).is_some_and(|value| value.contains("CLI_AUTH=")) {
+                return Err(format!(
+                    "`{name}` in {file} contains another setting: check the quotes"
+                ));
+            }
+        }
+
         let hosts = variable("servers").unwrap_or_default().replace(',', " ");
         let servers: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();
         if servers.is_empty() {

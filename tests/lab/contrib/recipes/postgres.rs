@@ -13,6 +13,8 @@ use crate::support::load::await_room;
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/postgres");
 /// Other tests run at the same time, and can delay the probes of a sound server.
 const PATIENT_PROBES: &str = "QUORATE_LAB_PROBE_TIMEOUT=1m";
+/// The lab stage installs the newest version here.
+const NEWEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/postgresql");
 
 #[test]
 fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mistakes() {
@@ -38,16 +40,19 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
 /// The seed has a transfer, a partition and a restart.
 #[test]
 fn three_postgresql_servers_keep_every_commit_under_random_faults() {
-    play_round("three", "3000");
+    if require(&[&format!("{NEWEST}/bin/postgres")]).is_some() {
+        play_round(NEWEST, "three", "3000");
+    }
 }
 
 /// The seed has closed ports, a transfer, a lost data directory and a shutdown.
 #[test]
 fn two_postgresql_servers_lose_only_what_the_page_allows_under_random_faults() {
-    play_round("two", "2001");
+    play_round("", "two", "2001");
 }
 
-fn play_round(layout: &str, seed: &str) {
+/// An empty `prefix` selects Debian's version.
+fn play_round(prefix: &str, layout: &str, seed: &str) {
     await_room(weights::POSTGRESQL);
     if require(&["pg_createcluster", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
@@ -55,7 +60,8 @@ fn play_round(layout: &str, seed: &str) {
         return;
     }
 
-    let line = ["env", PATIENT_PROBES, SCRIPT, QUORATE, layout, "random", seed, "1"];
+    let version = format!("QUORATE_LAB_POSTGRES={prefix}");
+    let line = ["env", &version, PATIENT_PROBES, SCRIPT, QUORATE, layout, "random", seed, "1"];
     let printed = run(&[], line).printed();
     assert!(printed.contains("\nok: "), "{printed}");
 }

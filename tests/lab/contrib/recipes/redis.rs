@@ -14,18 +14,57 @@ use crate::lab::support::weights;
 use crate::support::command::{Outcome, QUORATE, Running, must, run};
 use crate::support::load::await_room;
 
-#[test]
-fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_writes() {
+const DEBIAN: &str = "/usr";
+/// The lab stage installs these two.
+const REDIS_8: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/redis");
+const VALKEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/valkey");
+
+/// Runs the script with `arguments`, and with the server that is installed below `prefix`.
+fn play(prefix: &str, arguments: &str) {
     await_room(weights::THREE_INITS);
-    if require(&["redis-server", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none()
+    let server = format!("{prefix}/bin/redis-server");
+    if require(&["redis-server", &server, "python3", "nft"]).is_none()
+        || Machine::alone("systemd").is_none()
     {
         return;
     }
 
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/redis");
-    let faults = ["restarted_replica", "empty_primary", "outdated_copy", "failed_snapshot"];
-    let printed = run(&[], [script, QUORATE, "two"].into_iter().chain(faults)).printed();
-    assert!(printed.contains("ok: 4 faults"), "{printed}");
+    let variable = format!("QUORATE_LAB_REDIS={prefix}");
+    let line = ["env", &variable, script, QUORATE].into_iter().chain(arguments.split(' '));
+    let printed = run(&[], line).printed();
+    assert!(printed.contains("\nok: "), "{printed}");
+}
+
+#[test]
+fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_writes() {
+    play(DEBIAN, "two restarted_replica empty_primary outdated_copy failed_snapshot");
+}
+
+#[test]
+fn an_outdated_replica_does_not_succeed_an_empty_primary() {
+    play(DEBIAN, "three empty_primary_beside_outdated");
+}
+
+#[test]
+fn an_estimated_offset_does_not_decide_after_a_power_cut() {
+    play(REDIS_8, "two all_off_with_aof");
+}
+
+/// In this round the primary restarts beside an outdated replica, and the test types the remedy.
+#[test]
+fn redis_7_with_an_aof_survives_random_faults() {
+    play(DEBIAN, "two random 107 1 aof");
+}
+
+#[test]
+fn redis_8_with_an_aof_survives_random_faults() {
+    play(REDIS_8, "two random 504 1 aof");
+}
+
+#[test]
+fn valkey_with_snapshots_survives_random_faults() {
+    play(VALKEY, "three random 2500 1 snapshots");
 }
 
 /// A server as redis.md configures it, with a network and a /run of its own.
@@ -122,4 +161,7 @@ fn a_settings_file_may_use_the_shell() {
         assert!(!outcome.stderr.contains("hunter2"), "{}", outcome.stderr);
         outcome.refused(1, &["cannot read", "at line 2"]);
     }
+
+    server.write_settings("servers='127.0.0.1\nREDISCLI_AUTH=hunter2'");
+    server.task("health").refused(1, &["contains another setting"]);
 }

@@ -41,7 +41,7 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
         confirmed = {it for it in loss.writes if it.host == host and it.at > since}
         return confirmed | {it for it in loss.writes if any(reading.has(it.number) for reading in seen)}
 
-    erased = {host: writes for host in readings if (writes := survivors(host))}
+    erased = {host: writes for host in readings if host != new and (writes := survivors(host))}
     if not erased:
         return "no server had saved them"
 
