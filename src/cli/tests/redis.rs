@@ -114,6 +114,9 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
         // Another server does not answer.
         ("alpha", "empty, silent", "empty, no position"),
         ("alpha", "just-started 50, silent", "promoted"),
+        ("alpha", "aof 0, silent", "promoted, no position"),
+        ("alpha", "aof 0, silent, other-aof 0", "promoted"),
+        ("alpha", "aof 0", "promoted"),
         ("alpha", "aof 0, frozen", "unreadable, no position"),
         ("bravo", "just-started 50, silent", "waits"),
         ("bravo", "just-started 50, silent, linked 40", "waits, no position"),

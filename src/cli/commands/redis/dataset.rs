@@ -41,7 +41,12 @@ impl Dataset {
         // A replica may lack any number of writes, so it ranks beyond any `max_lag` below the other
         // copies of its epoch.
         let start = (self.mark.epoch << OFFSET_BITS) + u64::from(self.info.has_keys);
-        if self.was_replica(node) { start - HALF_EPOCH } else { start + LAST_PRIMARY_OFFSET }
+        if self.ranks_first(node) { start + LAST_PRIMARY_OFFSET } else { start - HALF_EPOCH }
+    }
+
+    /// Returns whether `node` was the last primary, and has forgotten its offset.
+    pub(super) fn ranks_first(&self, node: &str) -> bool {
+        self.info.has_forgotten_offset && self.mark.epoch != 0 && !self.was_replica(node)
     }
 
     /// Returns `Greater` if this copy is newer than `other`, and `None` if their order is unknown.

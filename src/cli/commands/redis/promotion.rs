@@ -13,7 +13,7 @@ pub(crate) type Answer<'a> = (&'a str, Result<Dataset, RedisError>);
 pub(crate) struct Verdict {
     /// Why a promotion could overwrite newer data.
     pub(crate) obstacle: Option<Obstacle>,
-    /// Whether the node must report no position while the obstacle lasts.
+    /// Whether the node must report no position for now.
     pub(crate) withholds_position: bool,
     /// Whether another server has the same data, so that a handover would lose nothing.
     pub(crate) has_twin: bool,
@@ -88,7 +88,12 @@ pub(crate) fn decide(
     let needs_lag_limits = copies().any(|it| !it.info.awaits_first_link && !is_newest(it));
 
     let withholds_position = match obstacle {
-        None => false,
+        // The last primary ranks first if it has forgotten its offset. If it were merely cut off,
+        // the voters would remember that position, and take a current replica for outdated.
+        None => {
+            let is_alone = !have_all_answered && copies().next().is_none();
+            is_alone && own.ranks_first(node)
+        }
         // Without a position this node could not be elected, and other services would wait too.
         Some(Obstacle::AwaitsLastPrimary(_)) => needs_lag_limits,
         Some(_) => needs_lag_limits || !copies().any(is_newest),

@@ -270,10 +270,11 @@ impl<'a> Recipe<'a> {
     pub(super) fn position(&mut self) -> Result<u64, String> {
         let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
         if own.info.may_have_restarted
-            && let Verdict { obstacle: Some(obstacle), withholds_position: true, .. } =
+            && let Verdict { obstacle, withholds_position: true, .. } =
                 self.compare_with_others(&own, |it| it.is_final() || it.has_twin)?
         {
-            return Err(obstacle.to_string());
+            let alone = "the server has forgotten its offset, and no other server answers";
+            return Err(obstacle.map_or(alone.to_owned(), |it| it.to_string()));
         }
         Ok(own.position(&self.node))
     }
