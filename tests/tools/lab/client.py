@@ -1,6 +1,7 @@
 """A client of a service that answers over HTTP with the name of its machine."""
 
 import contextlib
+import ctypes
 import itertools
 import socket
 import threading
@@ -8,6 +9,8 @@ import time
 from typing import Any
 
 from .hosts import NAMES
+
+CLONE_NEWNET = 0x40000000
 
 
 class Client(threading.Thread):
@@ -21,7 +24,9 @@ class Client(threading.Thread):
         self.start()
 
     def run(self) -> None:
-        self.machine.enter()
+        with open(f"/proc/{self.machine.pid}/ns/net") as namespace:
+            if ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET):
+                return
         while not self.is_over.wait(self.every_s):
             with contextlib.suppress(OSError), socket.create_connection((self.address, 80), self.within_s) as link:
                 link.sendall(b"GET / HTTP/1.0\r\n\r\n")
