@@ -14,6 +14,7 @@ use quorate_system::clock::pause;
 
 use super::Control;
 use crate::core::driver::Notice;
+use crate::events::transient::{START_WITHIN, Transient};
 
 /// The interval between assessments if no event triggers one earlier.
 const ASSESS_EVERY: Duration = Duration::from_secs(2);
@@ -48,6 +49,7 @@ impl Control {
         });
 
         let mut last_report = SelfReport::default();
+        let mut runner_fault = Transient::default();
         let never = never();
         loop {
             // Discard a pending wake-up, because this round is about to pick up the change that
@@ -65,6 +67,11 @@ impl Control {
             self.examine_if_due(&status, had_findings);
             self.compare_clocks_if_due(&status);
             let own = self.self_report(&view, &status);
+
+            log_lasting_runner_fault(&mut runner_fault, &own);
+            if !status.quorum.ok {
+                self.driver.log_lasting_lack_of_quorum();
+            }
 
             let is_watched =
                 status.votes() && self.extensions.iter().any(|it| it.watches_cluster());
@@ -103,6 +110,17 @@ impl Control {
         let mut reports = peers.unwrap_or_default();
         reports.insert(self.driver.name().to_string(), own);
         reports
+    }
+}
+
+/// Logs a warning if the service runner has been out of order for longer than a start takes.
+fn log_lasting_runner_fault(fault: &mut Transient, own: &SelfReport) {
+    match own.findings.iter().find(|finding| finding.code == Code::RunnerDown) {
+        Some(finding) if fault.has_just_outlasted(START_WITHIN) => {
+            log::warn!("{}", finding.message);
+        }
+        Some(_) => {}
+        None => *fault = Transient::Absent,
     }
 }
 

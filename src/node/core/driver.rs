@@ -63,6 +63,7 @@ use crate::core::lease_holders::{LeaseHolders, Mailboxes};
 use crate::core::snapshot::{Snapshot, SnapshotCell};
 use crate::core::stall_detector::LoopProgress;
 use crate::events::acting_log::ActingLog;
+use crate::events::log_levels::LogLevels;
 use crate::events::{DaemonEvent, EventRing};
 use crate::input_sink::{ClusterState, InputSink};
 use crate::network::Network;
@@ -252,7 +253,7 @@ impl Driver {
         }
 
         self.counters.count_protocol_events(&events);
-        core.record_events(&events);
+        core.record_events(&events, self.network());
         if !events.is_empty() {
             core.notify(Notice::Events);
         }
@@ -335,6 +336,7 @@ struct Core {
     requests: u64,
     /// The recent events, and the subscribers to new ones.
     event_ring: EventRing,
+    log_levels: LogLevels,
     /// The boot time at which the driver was created. Event timestamps count from it.
     started_boot_ns: u64,
     /// The programs that run under this node's lease, and the conditions that must be met before

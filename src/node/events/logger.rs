@@ -153,8 +153,17 @@ pub(crate) fn write_now(message: &str) {
         }
         Some(_) | None => format!("quorate: {message}\n"),
     };
-    let text = journal::for_stderr(Level::Error, &text);
+    write_unqueued(&journal::for_stderr(Level::Error, &text));
+}
 
+/// Writes a log line of `node` immediately, as text and whatever the log level. This is for a daemon
+/// that has no node.yaml yet, and therefore no logger.
+pub(crate) fn log_before_start(level: Level, node: &NodeId, message: &str) {
+    let shape = if journal::is_stderr() { Shape::Journal } else { Shape::Text };
+    write_unqueued(&line(shape, &clock::wall_text(), level, node, message));
+}
+
+fn write_unqueued(text: &str) {
     // Write in small pieces, so that a full pipe cannot block this thread beyond the deadline.
     let stderr = io::stderr();
     let deadline = Deadline::after(WRITE_TIMEOUT);

@@ -9,7 +9,9 @@
 pub mod acting_log;
 pub(crate) mod async_writer;
 pub mod history;
+pub(crate) mod log_levels;
 pub mod logger;
+pub(crate) mod transient;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -340,26 +342,27 @@ pub(crate) struct EventRing {
     /// The most recent events, oldest first.
     kept: VecDeque<Arc<EventReport>>,
     followers: Vec<EventSubscriber>,
-    /// The number of times that this node has run for election since the last change of master.
-    attempts: u32,
     history: Option<History>,
 }
 
 impl EventRing {
-    /// Publishes the protocol event `event`, which happened on `node` in `term`. Never blocks.
-    pub(crate) fn push_event(&mut self, event: &Event, node: &NodeId, term: Term, stamp: Stamp) {
+    /// Publishes the protocol event `event`, which happened on `node` in `term`. It is logged at
+    /// `level`, or by default at the level of its severity. Never blocks.
+    pub(crate) fn push_event(
+        &mut self,
+        event: &Event,
+        level: Option<log::Level>,
+        node: &NodeId,
+        term: Term,
+        stamp: Stamp,
+    ) {
         let described = describe(event);
-        let DaemonEvent { code, severity, reason, .. } = described;
+        let code = described.code;
+        let level = level.unwrap_or(described.severity.log_level());
         let refusals = refusals(event);
         let change = change(event);
         let positions = positions(event);
         let report = report(described, node, term, stamp);
-
-        // A won election produces several events, but should take a single line in the log. Log
-        // only the `elected` event normally, and the others at debug level.
-        let is_detail = code == Code::Won || reason == Some(Code::ElectedHere);
-        let level = self.log_level(code, severity);
-        let level = if is_detail { log::Level::Debug } else { level };
 
         self.publish(code, level, EventReport { refusals, change, positions, ..report });
     }
@@ -372,11 +375,15 @@ impl EventRing {
         term: Term,
         stamp: Stamp,
     ) {
-        self.publish(event.code, event.severity.log_level(), report(event, node, term, stamp));
+        // The shutdown logs a last line of its own.
+        let is_detail = event.code == Code::DaemonStopped;
+        let level = if is_detail { log::Level::Debug } else { event.severity.log_level() };
+        self.publish(event.code, level, report(event, node, term, stamp));
     }
 
     /// Publishes the `daemon-started` event. `previous_write` is the time at which the previous
-    /// daemon last wrote its state.
+    /// daemon last wrote its state. The event is logged at debug level, because the line `serving`
+    /// follows it.
     pub(crate) fn push_start(
         &mut self,
         event: DaemonEvent,
@@ -386,10 +393,9 @@ impl EventRing {
         stamp: Stamp,
     ) {
         let code = event.code;
-        let level = event.severity.log_level();
         self.publish(
             code,
-            level,
+            log::Level::Debug,
             EventReport { previous_write, ..report(event, node, term, stamp) },
         );
     }
@@ -426,21 +432,6 @@ impl EventRing {
             self.kept.pop_front();
         }
         self.kept.push_back(report);
-    }
-
-    /// Counts this node's attempts at an election, and returns the log level for an event.
-    ///
-    /// A node without a majority keeps running for election. To keep that from flooding the log,
-    /// only the first attempt is logged at info level.
-    fn log_level(&mut self, code: Code, severity: Severity) -> log::Level {
-        if code == Code::Standing {
-            self.attempts = self.attempts.saturating_add(1);
-        } else if matches!(code, Code::MasterChanged | Code::Elected) {
-            self.attempts = 0;
-        }
-
-        let is_first_attempt = severity == Severity::Attempt && self.attempts <= 1;
-        if is_first_attempt { log::Level::Info } else { severity.log_level() }
     }
 
     /// Returns the events in the ring buffer, oldest first.

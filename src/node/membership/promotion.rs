@@ -6,7 +6,7 @@
 //! The daemon never removes or demotes a node on its own, because an unreachable node may come
 //! back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_config::settings::cluster::ClusterDocument;
@@ -21,6 +21,7 @@ use quorate_system::poll::Deadline;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
+use crate::events::transient::SETTLE_WITHIN;
 use crate::membership::joining_members::{self, obstacle};
 use crate::membership::propose::{self, EditFailure};
 
@@ -37,6 +38,8 @@ pub(crate) struct Promotions {
     /// The messages that have been logged, each with the node that it is about. Keeping all of them
     /// prevents two alternating messages from being logged again and again.
     reported: BTreeSet<(NodeId, String)>,
+    /// For each waiting member, when this node first failed to promote it.
+    waiting_since: BTreeMap<NodeId, Deadline>,
     /// The time since which a missing connection has prevented the promotion of this node itself.
     blocked_since: Option<Deadline>,
 }
@@ -52,7 +55,9 @@ impl Promotions {
         // After each new revision, forget the messages about nodes that are not waiting any more.
         if self.revision != Some(committed.revision) {
             self.revision = Some(committed.revision);
-            self.reported.retain(|(id, _)| approved(committed).any(|newcomer| newcomer.id == *id));
+            let is_waiting = |id: &NodeId| approved(committed).any(|newcomer| newcomer.id == *id);
+            self.reported.retain(|(id, _)| is_waiting(id));
+            self.waiting_since.retain(|id, _| is_waiting(id));
         }
 
         let should_retry_soon = self.try_all(driver, committed, is_acting);
@@ -82,7 +87,10 @@ impl Promotions {
                 Ok(()) => return true,
                 Err(why) => {
                     let id = &newcomer.id;
-                    if self.reported.insert((id.clone(), why.clone())) {
+                    // Every new member needs a moment to connect and to catch up.
+                    let since = self.waiting_since.entry(id.clone()).or_insert_with(Deadline::now);
+                    let is_lasting = since.plus(SETTLE_WITHIN).has_passed();
+                    if is_lasting && self.reported.insert((id.clone(), why.clone())) {
                         log::info!("{id} is still an observer: {why}");
                     }
                 }

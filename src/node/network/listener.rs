@@ -24,12 +24,16 @@ use rustix::io::Errno;
 use rustls::pki_types::CertificateDer;
 
 use crate::network::handshake_limit::Slot;
+use crate::network::link_log::level_of_ending;
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::observers::PoolCommand;
 use crate::network::reader::Reader;
 use crate::network::session::{HANDSHAKE_LIMIT, Received, Session, SessionError};
 use crate::network::state::{InboundSession, NetworkState};
-use crate::network::{callback, cluster_query, join_handler, operator_handler, peer_link, socket};
+use crate::network::unknown_keys::RefusedKey;
+use crate::network::{
+    callback, cluster_query, join_handler, operator_handler, peer_link, socket, tls,
+};
 
 /// The pause after a failed accept.
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -61,14 +65,20 @@ pub(crate) fn run(shared: &Arc<NetworkState>, mut sockets: ListenSockets) {
         for listener in sockets.listeners() {
             accept(shared, listener, &mut spare);
         }
+
+        while let Some(refused) = shared.unknown_keys.take_due() {
+            if shared.trust.holder(&refused.pin).is_none() {
+                log_refusal(shared, refused.source, &refused.why);
+            }
+        }
     }
 }
 
-/// Blocks until a connection arrives, the listener is woken, or the next check of the addresses is
-/// due.
+/// Blocks until a connection arrives, the listener is woken, or the next check of the addresses or
+/// of an unknown key is due.
 fn wait_for_caller(shared: &NetworkState, sockets: &ListenSockets) -> io::Result<()> {
     let listeners: Vec<&TcpListener> = sockets.listeners().collect();
-    let until = sockets.next_check();
+    let until = [sockets.next_check(), shared.unknown_keys.next_due()].into_iter().flatten().min();
     wait_for_any(&listeners, Interest::Reading, &shared.waker, until).map(drop)
 }
 
@@ -182,6 +192,11 @@ struct Call {
 /// Logs a refused connection. The lines are rate-limited for each source address, so that
 /// unauthenticated clients cannot fill the disk (H03, H22).
 fn log_refusal(shared: &NetworkState, source: SocketAddr, why: &dyn std::fmt::Display) {
+    // A node that is stopping aborts the handshakes itself.
+    if shared.is_closing() {
+        return;
+    }
+
     // `admit` returns `None` if this line is to be suppressed. Otherwise it returns how many
     // earlier lines were suppressed.
     match shared.lines.admit(source.ip()) {
@@ -223,7 +238,7 @@ fn handshake(
 
     let (session, certificate) = match accept_tls(shared, socket, deadline) {
         Ok(established) => established,
-        Err(error) => return fail_unless_offered(call, &error),
+        Err(error) => return fail_handshake(shared, call, &error),
     };
 
     // The client has selected the kind of session by ALPN. The default is a member's session for
@@ -249,6 +264,19 @@ fn handshake(
         register_and_serve(shared, session, caller, slot);
         Ok(())
     }
+}
+
+/// Handles a TLS handshake that has failed with `error`. Returns the reason for the log, unless the
+/// client's key may belong to a new member.
+fn fail_handshake(shared: &NetworkState, call: Call, error: &SessionError) -> Result<(), String> {
+    let Err(why) = fail_unless_offered(call, error) else { return Ok(()) };
+    let SessionError::Tls(error) = error else { return Err(why) };
+    let Some(pin) = tls::rejected_key(error) else { return Err(why) };
+
+    let refused = RefusedKey { source: call.source, pin, why };
+    shared.unknown_keys.keep(refused).map_err(|refused| refused.why)?;
+    shared.waker.wake();
+    Ok(())
 }
 
 /// Handles a connection that has failed with `error`. Normally returns `error` as the reason for
@@ -351,8 +379,19 @@ pub(crate) fn serve_on_own_thread(
 pub(crate) fn on_session_started(shared: &NetworkState, caller: &InboundSession) {
     let InboundSession { peer, source, .. } = caller;
     shared.peer_directory.set_inbound_status(peer, format!("connected from {source}"));
-    shared.log_peer(Level::Info, peer, &format_args!("{peer} is connected from {source}"));
+    let level = shared.link_to(peer).map_or(Level::Debug, |link| lock(&link.log).note_incoming());
+    shared.log_peer(level, peer, &format_args!("{peer} is connected from {source}"));
     shared.retry_now(peer);
+}
+
+/// Unregisters an incoming session that the peer has ended with a TLS `close_notify`.
+pub(crate) fn on_session_closed_cleanly(shared: &NetworkState, caller: &Arc<InboundSession>) {
+    let peer = &caller.peer;
+    let was_current = unregister(shared, caller, &SessionError::Closed);
+    if was_current && let Some(link) = shared.link_to(peer) {
+        lock(&link.log).note_clean_close();
+    }
+    shared.log_peer(Level::Info, peer, &format_args!("{peer} has disconnected cleanly"));
 }
 
 /// Unregisters a peer's incoming session, and logs why it has ended.
@@ -362,20 +401,29 @@ pub(crate) fn on_session_ended(
     reason: &SessionError,
 ) {
     let InboundSession { peer, source, .. } = &**caller;
-    shared.callbacks.cancel(caller);
-    if shared.unregister_inbound(caller) {
-        shared
-            .peer_directory
-            .set_inbound_status(peer, format!("its connection from {source} ended: {reason}"));
-    }
+    unregister(shared, caller, reason);
 
     if matches!(reason, SessionError::Closed) {
         let message = format!("{peer} closed its connection from {source}");
         shared.log_peer(Level::Info, peer, &message);
     } else {
         let message = format!("the connection of {peer} from {source} ended: {reason}");
-        shared.log_peer(Level::Warn, peer, &message);
+        shared.log_peer(level_of_ending(&reason.into()), peer, &message);
     }
+}
+
+/// Unregisters an incoming session. Returns false if a newer session has already replaced it.
+fn unregister(shared: &NetworkState, caller: &Arc<InboundSession>, reason: &SessionError) -> bool {
+    let InboundSession { peer, source, .. } = &**caller;
+    shared.callbacks.cancel(caller);
+
+    let was_current = shared.unregister_inbound(caller);
+    if was_current {
+        shared
+            .peer_directory
+            .set_inbound_status(peer, format!("its connection from {source} ended: {reason}"));
+    }
+    was_current
 }
 
 /// Performs the server side of the TLS handshake. Returns the session and the client's certificate.

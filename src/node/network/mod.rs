@@ -50,6 +50,7 @@ pub mod operator_client;
 pub(crate) mod operator_handler;
 pub(crate) mod outbound;
 mod link_condition;
+mod link_log;
 pub(crate) mod outbox;
 pub(crate) mod peer_info;
 mod reader;
@@ -62,6 +63,7 @@ pub mod socket;
 pub(crate) mod state;
 mod stored_addresses;
 pub mod tls;
+mod unknown_keys;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -226,6 +228,11 @@ impl Network {
     /// unknown node is dropped, and a full outbox drops its least important message.
     pub fn send(&self, envelope: Envelope) {
         self.shared.post(envelope);
+    }
+
+    /// Returns whether `peer` has disconnected cleanly, and has not connected since.
+    pub(crate) fn has_left(&self, peer: &NodeId) -> bool {
+        self.shared.link_to(peer).is_some_and(|link| lock(&link.log).has_left())
     }
 
     /// Records that this node has accepted `document` as its latest cluster.yaml, so that later

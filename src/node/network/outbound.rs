@@ -31,7 +31,7 @@ use log::Level;
 use quorate_protocol::effects::Input;
 use quorate_protocol::types::{Label, NodeId};
 use quorate_system::poll::Deadline;
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
 
 use self::attempt::open_by_any_route;
 pub(crate) use self::link::{PeerLink, Source};
@@ -128,7 +128,8 @@ pub(crate) fn on_connected(
         dial_check::start(shared);
     }
 
-    shared.log_peer(Level::Info, peer, &format_args!("connected to {peer} {route}"));
+    let level = lock(&link.log).note_connected();
+    shared.log_peer(level, peer, &format_args!("connected to {peer} {route}"));
     shared.delivery.deliver(Input::Connected { to: peer.clone() });
 }
 
@@ -144,12 +145,18 @@ pub(crate) fn on_disconnected(
     let peer = &link.peer;
     let route = &connection.route;
 
-    connection.session.send_close_notify();
     link.set_route(None);
-    if let Some(ending) = ending {
-        link.set_condition(ending.into());
-        let message = format!("lost the connection to {peer} {route}: {ending}");
-        shared.log_peer(Level::Warn, peer, &message);
+    match ending {
+        Some(ending) => {
+            let why = LinkCondition::from(ending);
+            let level = lock(&link.log).note_lost(&why);
+            link.set_condition(why);
+            let message = format!("lost the connection to {peer} {route}: {ending}");
+            shared.log_peer(level, peer, &message);
+            link.cut();
+        }
+        // The peer concludes from this alert that the silence that follows is no fault.
+        None => connection.session.send_close_notify(),
     }
 
     // Reset the backoff only if the session lasted a while, so that a flapping peer is not redialed
@@ -160,11 +167,14 @@ pub(crate) fn on_disconnected(
     link.set_socket(None);
 }
 
-/// Records a failed connection attempt, and logs it if the reason has changed.
+/// Records a failed connection attempt, and logs each new reason. A lasting one is a warning.
 pub(crate) fn on_connect_failed(shared: &NetworkState, link: &PeerLink, why: &LinkCondition) {
     let peer = &link.peer;
-    if link.set_condition(why.clone()) && !link.outbox.is_closed() {
-        shared.log_peer(Level::Warn, peer, &format_args!("cannot reach {peer}: {why}"));
+    let has_changed = link.set_condition(why.clone());
+    let is_lasting = lock(&link.log).note_failure(why);
+    if (has_changed || is_lasting) && !link.outbox.is_closed() {
+        let level = if is_lasting { Level::Warn } else { Level::Debug };
+        shared.log_peer(level, peer, &format_args!("cannot reach {peer}: {why}"));
     }
 
     // Shut the socket down explicitly. Closing our descriptor is not enough, because a child

@@ -68,7 +68,7 @@ impl Reader {
         match self.read(shared, wake) {
             Ok(()) => Next::Stay,
             Err(ending) => {
-                listener::on_session_ended(shared, &self.caller, &ending);
+                self.end(shared, &ending);
                 Next::End
             }
         }
@@ -161,7 +161,15 @@ impl Reader {
 
     fn run(mut self, shared: &NetworkState) {
         let Err(ending) = self.read_all(shared);
-        listener::on_session_ended(shared, &self.caller, &ending);
+        self.end(shared, &ending);
+    }
+
+    fn end(&mut self, shared: &NetworkState, ending: &SessionError) {
+        if self.session.has_close_notify() {
+            listener::on_session_closed_cleanly(shared, &self.caller);
+        } else {
+            listener::on_session_ended(shared, &self.caller, ending);
+        }
     }
 
     /// Reads and delivers messages until the session ends, and returns the reason as an error.

@@ -262,6 +262,11 @@ impl Session {
         wait(&*self.socket, Interest::Ending, deadline)
     }
 
+    /// Returns whether the other side has sent a TLS `close_notify` alert.
+    pub(crate) fn has_close_notify(&mut self) -> bool {
+        self.tls.process_new_packets().is_ok_and(|state| state.peer_has_closed())
+    }
+
     /// Sends a TLS `close_notify` alert without blocking, and shuts the socket down for writing.
     pub(crate) fn send_close_notify(&mut self) {
         self.tls.send_close_notify();

@@ -63,6 +63,7 @@ use crate::network::recent_documents::RecentDocuments;
 use crate::network::session::{HANDSHAKE_LIMIT, OutgoingFrame, frame_of};
 use crate::network::stored_addresses::StoredAddresses;
 use crate::network::tls::PinnedKeys;
+use crate::network::unknown_keys::UnknownKeys;
 use crate::network::{NetworkError, NetworkOptions, socket};
 use crate::rate_limit::LogThrottle;
 use crate::storage::disk_metadata::DiskMetadata;
@@ -123,6 +124,7 @@ pub(crate) struct NetworkState {
     pub(crate) slots: Arc<HandshakeSlots>,
     /// Rate-limits the log lines about refused connections, for each source address.
     pub(crate) lines: LogThrottle<IpAddr>,
+    pub(super) unknown_keys: UnknownKeys,
     /// The information that each peer has reported about itself.
     pub(crate) peer_directory: PeerDirectory,
     /// The encoded report of the problems that this node has found in itself, or `None` before its
@@ -194,6 +196,7 @@ impl NetworkState {
             waker: Waker::new().map_err(NetworkError::System)?,
             slots: Arc::default(),
             lines: LogThrottle::about_strangers(),
+            unknown_keys: UnknownKeys::default(),
             peer_directory: PeerDirectory::default(),
             own_findings: Mutex::default(),
             peer_log_throttle: LogThrottle::about_members(),
@@ -336,8 +339,15 @@ impl NetworkState {
     }
 
     /// Logs a message about a member's connection. The lines are rate-limited, so that a member
-    /// that keeps reconnecting cannot fill the disk.
+    /// that keeps reconnecting cannot fill the disk. Once this node is closing its connections,
+    /// their ends are expected, and are logged at debug level.
     pub(crate) fn log_peer(&self, level: log::Level, peer: &NodeId, message: &dyn Display) {
+        let level = if self.is_closing() { log::Level::Debug } else { level };
+        // A line that is not written must not use up the limit.
+        if level > log::max_level() {
+            return;
+        }
+
         match self.peer_log_throttle.admit(peer.clone()) {
             Some(0) => log::log!(level, "{message}"),
             Some(suppressed) => {

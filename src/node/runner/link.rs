@@ -250,7 +250,9 @@ impl DaemonLink {
 
     /// Closes both connections, and schedules the next connection attempt.
     fn disconnect(&mut self, why: &dyn std::fmt::Display) {
-        repeated(Level::Warn, format!("the service runner has lost the daemon: {why}"));
+        // A daemon that stops in good order removes its socket first.
+        let level = if self.socket.exists() { Level::Warn } else { Level::Debug };
+        repeated(level, format!("the service runner has lost the daemon: {why}"));
         let now = clock::now();
         self.orders = None;
         self.hold = None;

@@ -45,6 +45,8 @@ enum RoundResult {
     Join(String),
     /// This node has to wait, for this reason.
     Wait(String),
+    /// This node has to wait until an operator has corrected this mistake.
+    Mistake(String),
 }
 
 /// Waits for the other nodes of `roll`, and then creates or joins the cluster. If this node is the
@@ -61,7 +63,7 @@ pub(super) fn gather(
     let keys = Keys::generate(&roll.node);
     let config =
         tls::calling_roll(&keys).map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
-    let room = WaitingRoom::open(paths, &plan.settings.listen, roll, &keys)?;
+    let mut room = WaitingRoom::open(paths, &plan.settings.listen, roll, &keys)?;
 
     // The state directory is not locked meanwhile, so `quorate join` may create the state too.
     while !has_state(paths)? {
@@ -69,7 +71,7 @@ pub(super) fn gather(
             return Ok(None);
         }
 
-        let reason = match call_roll(roll, &plan, &config, &room) {
+        match call_roll(roll, &plan, &config, &room) {
             RoundResult::Found => {
                 founder::found(paths, plan, cluster, Some(Invited::Listed(roll)))?;
                 return Ok(Some(StateOrigin::FirstStart));
@@ -82,13 +84,13 @@ pub(super) fn gather(
                         let message = format!("{message}. {}", way_back(&roll.node, "a member"));
                         return Err(Failure::new(Exit::Config, message));
                     }
-                    Err(failure) => retry_reason(failure)?,
+                    Err(failure) => room.report(&retry_reason(failure)?),
                 }
             }
-            RoundResult::Wait(reason) => reason,
-        };
+            RoundResult::Wait(reason) => room.report(&reason),
+            RoundResult::Mistake(reason) => room.report_mistake(&reason),
+        }
 
-        room.report(&reason);
         pause(join::ROUND_EVERY);
     }
     Ok(Some(StateOrigin::Disk))
@@ -105,6 +107,7 @@ fn call_roll(
     let founder = roll.peers.founder();
     let mut obstacles = Vec::new();
     let mut member = None;
+    let mut has_mistake = false;
 
     for peer in roll.peers.without(&roll.node) {
         let outcome = roll.ask(peer, config, &sources);
@@ -123,6 +126,7 @@ fn call_roll(
             | RollOutcome::OtherSecret
             | RollOutcome::Unreachable(_) => {}
         }
+        has_mistake |= is_configured_differently(&outcome);
         obstacles.extend(obstacle(roll, peer, &outcome));
     }
 
@@ -130,13 +134,24 @@ fn call_roll(
     let obstacles = obstacles.join("; ");
     if let Some(member) = member {
         let way_back = way_back(node, member.as_str());
-        RoundResult::Wait(format!("{obstacles}. No second cluster is created. {way_back}"))
+        RoundResult::Mistake(format!("{obstacles}. No second cluster is created. {way_back}"))
+    } else if has_mistake {
+        RoundResult::Mistake(obstacles)
     } else if !obstacles.is_empty() {
         RoundResult::Wait(obstacles)
     } else if node == founder {
         RoundResult::Found
     } else {
         RoundResult::Wait(format!("{founder} has not created it yet; its status says why"))
+    }
+}
+
+/// Returns whether the peer was started with another secret, name or list than this node expects.
+fn is_configured_differently(outcome: &RollOutcome) -> bool {
+    match outcome {
+        RollOutcome::OtherSecret | RollOutcome::OtherName(_) | RollOutcome::UnprovedMember => true,
+        RollOutcome::Proved { has_same_list, .. } => !has_same_list,
+        RollOutcome::Unreachable(_) => false,
     }
 }
 

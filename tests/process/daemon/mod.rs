@@ -3,6 +3,7 @@
 pub(crate) mod documents;
 pub(crate) mod hooks;
 pub(crate) mod http;
+pub(crate) mod log;
 pub(crate) mod membership;
 pub(crate) mod network;
 pub(crate) mod services;

@@ -109,7 +109,7 @@ pub struct Section {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Severity {
     /// An attempt by this node to get elected. It is logged at debug level, except that the first
-    /// attempt after a change of master is logged at info level.
+    /// failure after a change of master is logged at info level.
     Attempt,
     /// A normal change of state.
     Info,

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use quorate_config::wire::control::EventReport;
 use quorate_protocol::effects::Event;
+use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Reading};
 
 use super::{Core, Driver, Notice};
 use crate::events::history::History;
 use crate::events::{DaemonEvent, EventStream, Stamp};
+use crate::network::Network;
 
 impl Driver {
     /// Reports an event that did not come from the election protocol. Like a protocol event, it
@@ -32,6 +34,15 @@ impl Driver {
         let term = core.node.durable().term;
         let stamp = core.stamp();
         core.event_ring.push_start(daemon_event, previous_write, &core.name, term, stamp);
+    }
+
+    /// Logs a warning if this node has been without a quorum for too long. Call this regularly.
+    pub(crate) fn log_lasting_lack_of_quorum(&self) {
+        let core = &mut *self.lock();
+        let status = core.node.status(clock::now());
+        if status.quorum_have < status.quorum_need {
+            core.log_levels.note_missing_quorum(status.quorum_have, status.quorum_need);
+        }
     }
 
     /// Returns the recent events from the ring buffer, oldest first.
@@ -73,11 +84,13 @@ impl Driver {
 }
 
 impl Core {
-    pub(super) fn record_events(&mut self, events: &[Event]) {
+    pub(super) fn record_events(&mut self, events: &[Event], network: Option<&Network>) {
+        let has_left = |peer: &NodeId| network.is_some_and(|network| network.has_left(peer));
         let term = self.node.durable().term;
         for event in events {
             let stamp = self.stamp();
-            self.event_ring.push_event(event, &self.name, term, stamp);
+            let level = self.log_levels.of(event, has_left);
+            self.event_ring.push_event(event, level, &self.name, term, stamp);
         }
     }
 

@@ -24,6 +24,7 @@ use crate::core::snapshot::{Snapshot, SnapshotCell};
 use crate::core::stall_detector::LoopProgress;
 use crate::events::EventRing;
 use crate::events::acting_log::ActingLog;
+use crate::events::log_levels::LogLevels;
 use crate::network::Network;
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_file::StateWriter;
@@ -61,6 +62,7 @@ impl Driver {
             reply_channels: BTreeMap::default(),
             requests: 0,
             event_ring: EventRing::default(),
+            log_levels: LogLevels::default(),
             started_boot_ns: clock::now().boot_ns,
             lease_holders: LeaseHolders::default(),
             mailboxes: Mailboxes::default(),

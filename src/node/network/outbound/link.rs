@@ -38,6 +38,7 @@ use super::Route;
 use crate::network::connect::AddressHistory;
 use crate::network::keyring::{DialConfig, Keyring};
 use crate::network::link_condition::LinkCondition;
+use crate::network::link_log::LinkLog;
 use crate::network::outbox::Outbox;
 use crate::network::sending::Sending;
 use crate::network::session::patches::Announced;
@@ -52,6 +53,7 @@ pub(crate) struct PeerLink {
     pub(in crate::network) sending: Sending,
     /// The revision of the cluster configuration that the peer last said it has.
     pub(in crate::network) announced: Announced,
+    pub(in crate::network) log: Mutex<LinkLog>,
     inner: Mutex<Inner>,
 }
 
@@ -182,6 +184,7 @@ impl PeerLink {
             outbox,
             sending: Sending::default(),
             announced: Announced::default(),
+            log: Mutex::new(LinkLog::new()),
             inner: Mutex::new(inner),
         }
     }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use log::Level;
 use quorate_config::settings::paths::Paths;
 use quorate_config::wire::control::Response;
 use quorate_config::wire::control_frame;
@@ -18,6 +19,7 @@ use quorate_system::thread::{lock, spawn};
 
 use crate::control::socket::ControlSocket;
 use crate::events::logger;
+use crate::events::transient::START_WITHIN;
 use crate::network::handshake_limit::HandshakeSlots;
 use crate::network::keys::pin_of;
 use crate::network::listen_sockets::ListenSockets;
@@ -37,6 +39,10 @@ const BACKOFF: Duration = Duration::from_secs(1);
 pub(super) struct WaitingRoom {
     shared: Arc<WaitingNode>,
     listener: Option<JoinHandle<()>>,
+    /// Until when it is expected that peers have not started yet.
+    tolerated_until: Deadline,
+    /// The last line that was logged about the wait.
+    logged: Option<(Level, String)>,
 }
 
 struct WaitingNode {
@@ -81,15 +87,41 @@ impl WaitingRoom {
         spawn("waiting", move || node.serve_commands())?;
         let node = Arc::clone(&shared);
         let listener = spawn("roll-call", move || node.serve_peers(sockets))?;
-        Ok(Self { shared, listener: Some(listener) })
+        Ok(Self {
+            shared,
+            listener: Some(listener),
+            tolerated_until: Deadline::after(START_WITHIN),
+            logged: None,
+        })
     }
 
-    /// Publishes why this node is waiting, and logs the reason if it has changed.
-    pub(super) fn report(&self, reason: &str) {
+    /// Publishes why this node is waiting, for a reason that usually passes by itself. The first
+    /// reason is logged at info level. When the peers are overdue, each reason that lasts for two
+    /// rounds is a warning.
+    pub(super) fn report(&mut self, reason: &str) {
         let new = status(&self.shared.roll, reason);
         let old = std::mem::replace(&mut *lock(&self.shared.status), new.clone());
-        if new != old {
-            logger::write_now(&new);
+
+        if self.logged.is_none() {
+            self.log(Level::Info, new);
+        } else if new == old && self.tolerated_until.has_passed() {
+            self.log(Level::Warn, new);
+        }
+    }
+
+    /// Publishes why this node is waiting, for a reason that an operator has to remove.
+    pub(super) fn report_mistake(&mut self, reason: &str) {
+        let new = status(&self.shared.roll, reason);
+        lock(&self.shared.status).clone_from(&new);
+        self.log(Level::Warn, new);
+    }
+
+    /// Logs `message`, unless it repeats the last line.
+    fn log(&mut self, level: Level, message: String) {
+        let line = (level, message);
+        if self.logged.as_ref() != Some(&line) {
+            logger::log_before_start(level, &self.shared.roll.node, &line.1);
+            self.logged = Some(line);
         }
     }
 

@@ -30,7 +30,13 @@ fn message_of(event: &Event) -> String {
 fn push_events(ring: &mut EventRing, times: usize) {
     let event = Event::PeerChanged { peer: node("bravo"), is_heard: true };
     for _ in 0..times {
-        ring.push_event(&event, &node("alpha"), Term(4), stamp_at("2027-01-15T08:00:00.000Z"));
+        ring.push_event(
+            &event,
+            None,
+            &node("alpha"),
+            Term(4),
+            stamp_at("2027-01-15T08:00:00.000Z"),
+        );
     }
 }
 
@@ -194,7 +200,7 @@ fn an_event_carries_its_reason_as_a_code() {
         },
         Event::Alarm(Alarm::StopOverdue { term }),
     ] {
-        ring.push_event(&event, &node("alpha"), term, stamp_at(""));
+        ring.push_event(&event, None, &node("alpha"), term, stamp_at(""));
     }
 
     let reasons: Vec<_> = ring.kept().iter().map(|event| event.reason.clone()).collect();
@@ -207,7 +213,7 @@ fn a_failed_election_event_carries_each_refusal_as_a_code() {
     let mut ring = EventRing::default();
     let refusals = vec![(node("bravo"), VoteRefusal::StorageFailed)];
     let event = Event::ElectionFailed { term: Term(7), refusals, silent: vec![node("charlie")] };
-    ring.push_event(&event, &node("alpha"), Term(7), stamp_at(""));
+    ring.push_event(&event, None, &node("alpha"), Term(7), stamp_at(""));
 
     let refusals: Vec<_> = ring.kept()[0].refusals.clone().into_iter().collect();
     let wanted = [("bravo", "refused-storage-failed"), ("charlie", "no-answer")];

@@ -41,7 +41,7 @@ fn push_master_change(ring: &mut EventRing, term: u64, to: Option<&str>) {
     let reason = ChangeReason::Announced;
     let event = Event::MasterChanged { from, to, term: Term(term), reason, silent_for: None };
     let stamp = Stamp { time: "2027-01-15T08:00:00.000Z".to_owned(), uptime_ms: term };
-    ring.push_event(&event, &node("alpha"), Term(term), stamp);
+    ring.push_event(&event, None, &node("alpha"), Term(term), stamp);
 }
 
 /// Returns the sequence numbers of the events in `event_log`.
@@ -80,7 +80,8 @@ fn frequent_events_are_not_stored_but_a_demotion_and_a_daemon_start_are() {
     let path = test_dir.state_path();
 
     with_history(&path, |ring| {
-        let mut push = |event| ring.push_event(&event, &node("alpha"), Term(7), Stamp::default());
+        let mut push =
+            |event| ring.push_event(&event, None, &node("alpha"), Term(7), Stamp::default());
         push(Event::Standing { term: Term(7) });
         push(Event::PeerChanged { peer: node("bravo"), is_heard: false });
         push(Event::HearingChanged { peer: node("bravo"), hears_us: false });

@@ -108,9 +108,14 @@ impl HostileCluster {
     }
 }
 
-/// Creates a cluster of `count` nodes, and starts all of them except those in `absent`.
+/// Creates a cluster of `count` nodes, and starts all of them except those in `absent`. They log at
+/// debug level, which shows every connection.
 pub(super) fn without(count: usize, absent: &[&str]) -> Cluster {
     let mut cluster = Cluster::founded(count);
+    for node in &mut cluster.nodes {
+        node.more.push_str("log: {level: debug}\n");
+        node.write_node_yaml();
+    }
     cluster.start_without(absent);
     cluster
 }
