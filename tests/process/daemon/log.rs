@@ -4,6 +4,7 @@ use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::listed_nodes::{await_one_cluster, listed};
+use crate::support::master_poller::ask;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::services::ServiceCluster;
@@ -17,8 +18,11 @@ fn a_founding_from_a_list_logs_a_few_lines_and_no_warning() {
     let mut cluster = listed(3);
     cluster.nodes.iter_mut().rev().for_each(Node::start);
     await_one_cluster(&cluster);
-    cluster.watch_without(&[]);
-    cluster.let_run_for("alpha", SETTLED_MS);
+    let uptime_ms = || ask(&cluster.nodes[0].socket()).map(|status| status.uptime_ms);
+    let founded_ms = eventually("the founder responds", uptime_ms);
+    eventually("a delayed warning would be due", || {
+        uptime_ms().filter(|now_ms| *now_ms > founded_ms + SETTLED_MS)
+    });
 
     assert_no_warning(&cluster);
     for log in cluster.nodes.iter().map(Node::log) {
@@ -100,16 +104,18 @@ fn a_listed_node_that_is_missing_or_has_another_secret_is_a_warning() {
 
 #[test]
 fn a_key_that_stays_unknown_is_a_warning_on_both_sides() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::founded(1);
     cluster.add_unfounded("bravo");
     let entry = cluster.node("bravo").identify(&[]);
 
-    // bravo gets a cluster.yaml that lists both nodes, but alpha has never heard of bravo.
+    // bravo belongs to a cluster with another id, whose cluster.yaml also lists alpha.
     let file = cluster.place().join("cluster.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, text + &entry).unwrap();
+    let id = text.lines().find(|line| line.starts_with("id: ")).unwrap();
+    let other_id = format!("id: \"{}\"", "ab".repeat(16));
+    std::fs::write(&file, text.replace(id, &other_id) + &entry).unwrap();
     cluster.node("bravo").found(&file);
-    cluster.node("bravo").start();
+    cluster.nodes.iter_mut().for_each(Node::start);
 
     await_warning(cluster.node("alpha"), "unknown key");
     await_warning(cluster.node("bravo"), "it does not trust this node's key");
