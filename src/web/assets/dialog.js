@@ -61,8 +61,10 @@ export function form(content, buttons, { place, more } = {}) {
   const problem = h('p.problem', { role: 'alert', tabindex: -1 });
   const submit = async event => {
     event.preventDefault();
-    const { currentTarget, submitter } = event;
-    if (currentTarget.querySelector('[aria-busy]')) return;
+    const { currentTarget } = event;
+    // A script, such as a password manager, may submit the form without a button.
+    const submitter = event.submitter ?? currentTarget.querySelector(':scope > .buttons > .primary');
+    if (!submitter || currentTarget.querySelector('[aria-busy]')) return;
     submitter.setAttribute('aria-busy', 'true');
     for (const old of currentTarget.querySelectorAll('.problem')) show(old);
     for (const old of currentTarget.querySelectorAll('[aria-invalid]')) old.removeAttribute('aria-invalid');

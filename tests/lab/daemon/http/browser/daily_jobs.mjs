@@ -154,7 +154,9 @@ await play({
     await anna.signIn('anna', MARKUP);
     await sees(page.locator('form [role=alert]'), /password/);
     assert.doesNotMatch(await page.locator('body').innerText(), /Store|shop|alpha/);
-    await anna.signIn('anna', PASSWORD);
+    // A password manager submits the form without a button.
+    await anna.enter({ Name: 'anna', Password: PASSWORD });
+    await anna.field('Password').evaluate(field => field.form.requestSubmit());
     await sees(page, 'What each node sees');
   },
 });
