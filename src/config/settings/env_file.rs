@@ -11,6 +11,9 @@ use std::os::unix::ffi::OsStringExt;
 /// The whitespace within a line.
 const BLANKS: &[u8] = b" \t";
 
+const NOT_EXPANDED: &str =
+    "variables and commands are not expanded; write the final value, in single quotes";
+
 /// The content of a file of variables.
 #[derive(Default)]
 pub struct EnvFile {
@@ -87,6 +90,14 @@ fn is_peer_list(value: &[u8]) -> bool {
     value.contains(&b'=')
 }
 
+/// Whether `text` has an unescaped `${`, `$(` or `$NAME`. Any other `$` is probably part of a
+/// password or a hash.
+fn has_reference(text: &[u8]) -> bool {
+    (0..text.len()).any(|at| {
+        matches!(text[at..], [b'$', b'{' | b'(' | b'A'..=b'Z', ..]) && !text[..at].ends_with(b"\\")
+    })
+}
+
 struct Scanner<'a> {
     rest: &'a [u8],
     /// The number of the line in which `rest` begins.
@@ -116,17 +127,27 @@ impl Scanner<'_> {
 
         let name = name.trim_ascii_end();
         let (name, value) = match self.dialect {
-            Dialect::Step => {
-                let value = self.value();
-                check_name(name)?;
-                (name, value)
-            }
+            Dialect::Step => self.step_variable(name)?,
             Dialect::Daemon => self.daemon_variable(name)?,
         };
         if value.contains(&0) {
             return Err("the value contains a zero byte");
         }
         Ok(Some((name.to_owned(), OsString::from_vec(value))))
+    }
+
+    /// Consumes the value of a variable of a step. `name` is the text before the `=`.
+    fn step_variable<'n>(&mut self, name: &'n str) -> Result<(&'n str, Vec<u8>), &'static str> {
+        let line = self.line;
+        let start = self.rest;
+        let value = self.value();
+        check_name(name)?;
+
+        let written = start[..start.len() - self.rest.len()].trim_ascii_start();
+        if !written.starts_with(b"'") && has_reference(written) {
+            self.file.warnings.push((line, NOT_EXPANDED.to_owned()));
+        }
+        Ok((name, value))
     }
 
     /// Consumes the value of a variable of the daemon. `name` is the text before the `=`.
@@ -142,13 +163,11 @@ impl Scanner<'_> {
         check_name_syntax(name)?;
 
         if !is_single_quoted && value.iter().any(|byte| b"$`".contains(byte)) {
-            let why =
-                "variables and commands are not expanded; write the final value, in single quotes";
             // With a literal `$PATH:/opt/bin`, the init script would not find its own programs.
             if name == "PATH" {
-                return Err(why);
+                return Err(NOT_EXPANDED);
             }
-            self.file.warnings.push((line, why.to_owned()));
+            self.file.warnings.push((line, NOT_EXPANDED.to_owned()));
         }
         Ok((name, value))
     }

@@ -10,7 +10,7 @@ fn a_value_is_unquoted_but_never_expanded() {
     for (written, value) in [
         ("", ""),
         ("  two  words\t ", "two  words"),
-        ("$HOME `id`# it's; \"so\"", "$HOME `id`# it's; \"so\""),
+        ("$home `id`# it's; \"so\"", "$home `id`# it's; \"so\""),
         (r"a\\b\n\ ", r"a\bn "),
         ("one \\\ntwo", "one two"),
         ("' a\\\n\"b '", " a\\\n\"b "),
@@ -68,4 +68,16 @@ fn a_comment_after_a_value_stays_in_the_value_and_causes_a_warning() {
     assert_eq!(file.variables[0].1, "4 # hunter2 # b");
     assert!(!format!("{:?}", file.warnings).contains("hunter2"));
     assert_eq!(parse_for_daemon(text.into()).warnings, []);
+}
+
+#[test]
+fn a_reference_to_a_variable_stays_in_the_value_and_causes_a_warning() {
+    let text = "A=${HUNTER2}/a\nB=\"$PATH:/b\"\nC=$(id)\nD= '${A}'\nE=\\${A}\nF=$2b$10$x$\n";
+    let file = parse(text.into());
+
+    let values: Vec<_> = file.variables.iter().map(|(_, value)| value).collect();
+    let lines: Vec<_> = file.warnings.iter().map(|(line, _)| *line).collect();
+    assert_eq!(values, ["${HUNTER2}/a", "$PATH:/b", "$(id)", "${A}", "${A}", "$2b$10$x$"]);
+    assert_eq!(lines, [1, 2, 3]);
+    assert!(!format!("{:?}", file.warnings).contains("HUNTER2"));
 }
