@@ -27,6 +27,12 @@ pub struct Address<'a> {
 pub enum AddressError {
     /// There is no `:port` at the end.
     NoPort,
+    /// The text is a number.
+    OnlyPort,
+    /// The text begins with a scheme, such as `http://`.
+    Url,
+    /// The text has a prefix length or a path.
+    Slash,
     /// The port is not a number from 1 to 65535.
     BadPort,
     /// An IPv6 address without brackets.
@@ -41,6 +47,9 @@ impl fmt::Display for AddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoPort => "it has no port",
+            Self::OnlyPort => "it is only a port, and needs a host and `:` before it",
+            Self::Url => "it is a URL, so leave out `://` and the scheme before it",
+            Self::Slash => "it has a prefix length or a path, so leave out `/` and what follows",
             Self::BadPort => "its port is not a number from 1 to 65535",
             Self::NoBrackets => "an IPv6 address needs brackets before its port",
             Self::BadHost => "its host is neither a name nor an IP address",
@@ -54,6 +63,16 @@ impl std::error::Error for AddressError {}
 impl<'a> Address<'a> {
     /// Parses `host:port` or `[v6]:port`.
     pub fn parse(text: &'a str) -> Result<Self, AddressError> {
+        if text.contains("://") {
+            return Err(AddressError::Url);
+        }
+        if text.contains('/') {
+            return Err(AddressError::Slash);
+        }
+        if text.parse::<u16>().is_ok() {
+            return Err(AddressError::OnlyPort);
+        }
+
         let (host, port) = if let Some(rest) = text.strip_prefix('[') {
             let (host, after) = rest.split_once(']').ok_or(AddressError::BadHost)?;
             check_ipv6(host)?;
@@ -61,7 +80,11 @@ impl<'a> Address<'a> {
         } else if check_ipv6(text).is_ok() {
             return Err(AddressError::NoBrackets);
         } else {
-            let (host, port) = text.rsplit_once(':').ok_or(AddressError::NoPort)?;
+            let Some((host, port)) = text.rsplit_once(':') else {
+                // The missing port is the reason only if a port would make the address valid.
+                check_host(text)?;
+                return Err(AddressError::NoPort);
+            };
             check_host(host)?;
             (host, port)
         };
