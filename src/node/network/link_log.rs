@@ -6,7 +6,8 @@
 //! |---|---|
 //! | no daemon answers, and none has since the link was created | `START_WITHIN` |
 //! | no daemon answers, and the peer has disconnected cleanly | `RETURN_WITHIN` |
-//! | any other, such as a refused key | `SETTLE_WITHIN` |
+//! | the server presents a wrong key | not at all |
+//! | any other, such as a peer that does not know our key yet | `SETTLE_WITHIN` |
 //!
 //! A daemon that stops in good order ends its outgoing sessions with a TLS `close_notify`. A daemon
 //! that is killed cannot do that.
@@ -24,8 +25,9 @@ use crate::network::link_condition::LinkCondition;
 pub(crate) struct LinkLog {
     /// Until when it is expected that no daemon answers at the peer's address.
     may_be_absent_until: Deadline,
-    /// The first attempt since the last session that something answered, but that still failed.
-    first_rejection: Option<Deadline>,
+    /// Until when an attempt may fail although a server answers. The first such failure since the
+    /// last session sets it.
+    may_reject_until: Option<Deadline>,
     /// Whether the peer has disconnected cleanly, and has not connected since.
     has_left: bool,
     /// The reason in the last warning since the last session.
@@ -38,7 +40,7 @@ impl LinkLog {
     pub(crate) fn new() -> Self {
         Self {
             may_be_absent_until: Deadline::after(START_WITHIN),
-            first_rejection: None,
+            may_reject_until: None,
             has_left: false,
             warned_of: None,
             is_shown_as_down: false,
@@ -63,7 +65,7 @@ impl LinkLog {
 
     /// Records that this node has opened a session with the peer, and returns the level for that.
     pub(crate) fn note_connected(&mut self) -> Level {
-        self.first_rejection = None;
+        self.may_reject_until = None;
         self.warned_of = None;
         info_if(std::mem::take(&mut self.is_shown_as_down))
     }
@@ -79,12 +81,17 @@ impl LinkLog {
         level_of_ending(why)
     }
 
+    /// Records that a server has presented a wrong key, which no healthy peer does.
+    pub(crate) fn note_wrong_key(&mut self) {
+        self.may_reject_until = Some(Deadline::now());
+    }
+
     /// Records a failed attempt to connect. Returns whether a warning about `why` is due.
     pub(crate) fn note_failure(&mut self, why: &LinkCondition) -> bool {
         let tolerated_until = if is_absence(why.state) {
             self.may_be_absent_until
         } else {
-            self.first_rejection.get_or_insert_with(Deadline::now).plus(SETTLE_WITHIN)
+            *self.may_reject_until.get_or_insert_with(|| Deadline::after(SETTLE_WITHIN))
         };
         if !tolerated_until.has_passed() || self.warned_of.as_ref() == Some(why) {
             return false;

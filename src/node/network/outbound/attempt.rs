@@ -23,6 +23,7 @@ use quorate_config::wire::control::LinkState;
 use quorate_config::wire::hello::{Hello, HelloError};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 use rustls::ClientConfig;
 
 use super::link::PeerLink;
@@ -340,6 +341,9 @@ fn investigate_failure(
     let Route::Dialed(address, target) = route else { return };
     if !failure.has_proved_key {
         link.note_wrong_key(*target);
+    }
+    if error.is_wrong_key() {
+        lock(&link.log).note_wrong_key();
     }
     shared.learn_from_wrong_key(error, *target);
 
