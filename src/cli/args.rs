@@ -11,6 +11,7 @@ use quorate_config::settings::address::with_default_port;
 use quorate_config::settings::duration;
 use quorate_config::settings::node::PORT_DEFAULT;
 use quorate_config::settings::suggest::{is_same, nearest};
+use quorate_config::wire::stray_secret::{self, NOT_SHOWN};
 use quorate_protocol::types::NodeId;
 
 use crate::terminal::console::Format;
@@ -186,6 +187,26 @@ impl UsageError {
     pub(crate) fn advising(self, advice: Option<String>) -> Self {
         let Some(advice) = advice else { return self };
         Self { message: format!("{}\n{advice}", self.message), suggestion: None, ..self }
+    }
+
+    /// Removes those of the arguments `words` that may contain a secret from an error of `serve`.
+    /// A secret that follows the list of peers is an unexpected argument.
+    pub(crate) fn without_secrets(mut self, words: &[OsString]) -> Self {
+        if self.command != Some("serve") {
+            return self;
+        }
+
+        for word in words {
+            let word = word.to_string_lossy();
+            let value = match word.strip_prefix("--") {
+                Some(flag) => flag.split_once('=').map_or("", |(_, value)| value),
+                None => &word,
+            };
+            if stray_secret::is_possible_in(value) {
+                self.message = self.message.replace(value, NOT_SHOWN);
+            }
+        }
+        self
     }
 
     /// Returns whether no command was given at all. The caller should then show the command

@@ -50,6 +50,7 @@ use terminal::console::Console;
 use quorate_config::settings::paths::{
     Flags, Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, UNIT_VARIABLES, operator_key,
 };
+use quorate_config::wire::stray_secret;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_system::journal;
@@ -76,7 +77,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
             console.note(with_paths(&help::overview()).trim_end());
             Ok(Exit::Usage.code())
         }
-        Err(error) => Err(Failure::new(Exit::Usage, error.to_string())),
+        Err(error) => Err(Failure::new(Exit::Usage, error.without_secrets(&words).to_string())),
     };
 
     outcome.unwrap_or_else(|failure| {
@@ -114,6 +115,9 @@ fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Fail
             "\nNo node is set up here: see `quorate init --help` or `quorate join --help`. To \
              reach a node on another machine, see remote.md",
         );
+        let advice = "\nIf the daemon was started with variables or flags, its log says why it \
+                      failed: {log}";
+        failure.message += &guesses::fill_in(advice, "", init_service::daemon_init());
     }
     failure
 }
@@ -134,7 +138,8 @@ fn paths(mut flags: Flags, access: Access, console: &mut Console<'_>) -> Result<
     // The code below chooses a remote node. That is needed only for `Remote` commands, and for
     // `View` commands without `--host`. Return early for all others.
     let paths = match access {
-        Access::Daemon | Access::Files => return Ok(paths),
+        Access::Daemon => return check_variables(&paths).map(|()| paths),
+        Access::Files => return Ok(paths),
         Access::Local | Access::Node => return Ok(paths.for_client(exists)),
         Access::View if flags.host.is_some() => return Ok(paths),
         Access::Remote | Access::View => paths.for_client(exists),
@@ -152,6 +157,24 @@ fn paths(mut flags: Flags, access: Access, console: &mut Console<'_>) -> Result<
 
     flags.host = Some(remote::choose(&key_file, flags.host.take(), console)?);
     Ok(Paths::resolve(&flags, variable, euid))
+}
+
+/// Fails if a path comes from a variable that shares its line with a secret, because the daemon would
+/// log that path and create it. A node that already has its files there is not stopped.
+fn check_variables(paths: &Paths) -> Result<(), Failure> {
+    if exists(&paths.config.path) && exists(&paths.state_dir.path) {
+        return Ok(());
+    }
+
+    for resolved in [&paths.config, &paths.state_dir, &paths.socket] {
+        if let Some(name) = resolved.origin.strip_prefix('$')
+            && let Some(value) = std::env::var_os(name)
+            && stray_secret::is_evident_in(&value.to_string_lossy())
+        {
+            return Err(Failure::new(Exit::Config, stray_secret::refusal(name)));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether `path` exists.

@@ -21,6 +21,7 @@ pub mod polling;
 pub mod reports;
 pub mod sample;
 pub mod schema;
+pub mod secrets;
 mod skip_file;
 pub mod skip_list;
 pub mod skipping;

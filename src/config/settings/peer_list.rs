@@ -1,5 +1,8 @@
 //! The value of `quorate serve --peers`: the names and addresses of the nodes that found a cluster
 //! together, such as `a=10.0.0.1,b=10.0.0.2:9911`.
+//!
+//! The secret may be on the same line as the list, so an error gives the position of an invalid
+//! entry, and never its text.
 
 use std::fmt;
 
@@ -8,7 +11,9 @@ use quorate_protocol::types::NodeId;
 
 use super::address::{Address, with_default_port};
 use super::node::PORT_DEFAULT;
-use super::pending_members::parse_name;
+
+/// Variables whose assignment, on the line of the list, would pass for an entry.
+const SECRET_VARIABLES: [&str; 2] = ["QUORATE_SECRET", "QUORATE_JOIN"];
 
 /// Between two and `VOTERS_MAX` nodes with distinct names and addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -30,7 +35,13 @@ impl PeerList {
             if peers.len() == VOTERS_MAX {
                 return Err(format!("at most {VOTERS_MAX} nodes can vote: list fewer"));
             }
-            let peer = ListedPeer::parse(entry)?;
+            let peer = ListedPeer::parse(entry).map_err(|why| {
+                format!(
+                    "entry {} {why}. Write NAME=HOST[:PORT],... as in \
+                     alpha=10.0.0.1,bravo=10.0.0.2:9911, and nothing else on that line",
+                    peers.len() + 1
+                )
+            })?;
             peers.iter().try_for_each(|earlier| peer.check_beside(earlier))?;
             peers.push(peer);
         }
@@ -52,6 +63,13 @@ impl PeerList {
 
     pub fn find(&self, name: &NodeId) -> Option<&ListedPeer> {
         self.0.iter().find(|peer| peer.name == *name)
+    }
+
+    /// Returns the position, counted from 1, of the first entry whose name or host is `wanted`.
+    pub fn position_of(&self, wanted: impl Fn(&str) -> bool) -> Option<usize> {
+        let has =
+            |peer: &ListedPeer| wanted(peer.name.as_str()) || wanted(peer.parsed_address().host);
+        self.0.iter().position(has).map(|index| index + 1)
     }
 
     /// Returns all entries except that of `name`.
@@ -80,16 +98,20 @@ impl fmt::Display for PeerList {
 
 impl ListedPeer {
     fn parse(entry: &str) -> Result<Self, String> {
-        let shown = entry.escape_debug();
         let Some((name, address)) = entry.split_once('=') else {
-            return Err(format!("`{shown}` is not NAME=HOST[:PORT], as in alpha=10.0.0.1:9901"));
+            return Err("has no `=` between a name and a host".to_owned());
         };
+        if SECRET_VARIABLES.contains(&name) {
+            return Err(format!("is the variable {name}, which needs a line of its own"));
+        }
+        let name = NodeId::new(name)
+            .ok_or("has an invalid name (1 to 64 of the characters A-Z a-z 0-9 . _ -)")?;
 
         let address = with_default_port(address, PORT_DEFAULT);
         match Address::parse(&address) {
-            Ok(parsed) if parsed.is_for_others() => Ok(Self { name: parse_name(name)?, address }),
-            Ok(_) => Err(format!("other nodes cannot connect to the address in `{shown}`")),
-            Err(error) => Err(format!("the address in `{shown}` is invalid: {error}")),
+            Ok(parsed) if parsed.is_for_others() => Ok(Self { name, address }),
+            Ok(_) => Err("has an address to which other nodes cannot connect".to_owned()),
+            Err(error) => Err(format!("has an invalid address: {error}")),
         }
     }
 

@@ -128,7 +128,7 @@ pub fn parse_names(text: &str) -> Result<Vec<NodeId>, String> {
     Ok(names)
 }
 
-pub(super) fn parse_name(word: &str) -> Result<NodeId, String> {
+fn parse_name(word: &str) -> Result<NodeId, String> {
     NodeId::new(word).ok_or_else(|| {
         let rule = "1 to 64 characters of A-Z a-z 0-9 . _ -";
         format!("`{}` is not a valid node name: {rule}", word.escape_debug())

@@ -7,6 +7,7 @@ mod hooks;
 mod hostile;
 mod node;
 mod paths;
+mod peer_list;
 mod yaml_edit;
 mod probes;
 mod saved;

@@ -11,6 +11,7 @@ mod holder_record;
 mod http;
 mod identities;
 mod markers;
+mod stray_secret;
 
 use std::io::{self, Read};
 use std::sync::Arc;

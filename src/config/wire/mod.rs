@@ -32,6 +32,7 @@ pub mod service_failure;
 pub mod http;
 pub mod join;
 pub mod roll_call;
+pub mod stray_secret;
 pub mod json;
 pub mod pages;
 pub mod monitoring;

@@ -87,6 +87,11 @@ impl FoundingSecret {
         is_long_enough.then(|| Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
     }
 
+    /// Returns whether `text` is this secret.
+    pub fn is(&self, text: &str) -> bool {
+        Self::new(text).is_some_and(|other| other.derive::<32>(b"") == self.derive(b""))
+    }
+
     pub fn prove(&self, prover: Prover, session: &SessionNumber) -> Hash {
         Hash(self.derive(&prover.message(session)))
     }

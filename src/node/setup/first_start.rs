@@ -9,6 +9,7 @@
 
 use std::fs;
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded, select};
@@ -19,6 +20,7 @@ use quorate_config::settings::node::{self, NodeSettings, PORT_DEFAULT};
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::peer_list::PeerList;
 use quorate_config::settings::pending_members::parse_names;
+use quorate_config::wire::stray_secret::{self, shown};
 use quorate_config::wire::token::TokenFrom;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::NodeId;
@@ -39,6 +41,8 @@ use crate::storage::state_file::STATE_FILE;
 
 /// The flags that only set a key in node.yaml, each with that key.
 const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
+/// What the name of a node or a cluster consists of.
+const NAME_RULE: &str = "1 to 64 of the characters A-Z a-z 0-9 . _ -";
 /// The name of a cluster that is founded from `--peers` without `--cluster`.
 const CLUSTER_DEFAULT: &str = "quorate";
 
@@ -72,16 +76,21 @@ pub(crate) fn ensure_state(
 
     // Create the state in another thread, so that this thread can react to signals.
     let paths = paths.clone();
-    let flags = flags.clone();
+    let own_flags = flags.clone();
     let (sender, done) = bounded(1);
     // A send error is ignored: the receiver is dropped only if the process is about to exit.
-    spawn("first-start", move || sender.send(create_state(paths, &flags)).ok())
+    spawn("first-start", move || sender.send(create_state(paths, &own_flags)).ok())
         .map_err(Failure::from)?;
 
     loop {
         select! {
             recv(done) -> outcome => {
-                return outcome.expect("the thread sends its outcome").map(ControlFlow::Continue);
+                return match outcome.expect("the thread sends its outcome") {
+                    Ok(origin) => Ok(ControlFlow::Continue(origin)),
+                    Err(Failure { exit, message }) => {
+                        Err(Failure::new(exit, flags.without_paths(message)))
+                    }
+                };
             }
             recv(signals) -> signal => if matches!(signal, Ok(Signal::Leave(_))) {
                 return Ok(ControlFlow::Break(()));
@@ -141,11 +150,13 @@ pub(crate) fn roll_of_member(
 /// Logs a warning for each flag that contradicts node.yaml or the stored state.
 pub(crate) fn log_differences(flags: &ServeFlags, settings: &NodeSettings, document: &Document) {
     for (flag, key) in [("name", "id"), ("advertise", "advertise")].into_iter().chain(KEYS) {
-        let Some(value) = flags.value(flag) else { continue };
+        let Some(given) = flags.value(flag) else { continue };
+        let value = shown(&given);
+
         // A flag contradicts node.yaml if applying it would change the settings.
         let name = flags.name(flag);
         let mut wanted = settings.clone();
-        if node::set(&mut wanted, key, &value, &name).is_err() || wanted != *settings {
+        if node::set(&mut wanted, key, &given, &name).is_err() || wanted != *settings {
             log::warn!("{name}={value:?} is ignored: to change `{key}`, edit node.yaml");
         }
     }
@@ -153,6 +164,7 @@ pub(crate) fn log_differences(flags: &ServeFlags, settings: &NodeSettings, docum
     let config = &document.config;
     let cluster_name = &config.name;
     if let Some(value) = flags.value("cluster").filter(|value| *value != **cluster_name) {
+        let value = shown(&value);
         let name = flags.name("cluster");
         log::warn!("{name}={value:?} is ignored: this node belongs to cluster {cluster_name}");
     }
@@ -195,9 +207,16 @@ fn adjust(flags: &ServeFlags, settings: &mut NodeSettings) -> Result<(), Failure
     }
 
     for (flag, key) in KEYS {
-        if let Some(value) = flags.value(flag) {
-            node::set(settings, key, &value, &flags.name(flag)).map_err(invalid)?;
-        }
+        let Some(value) = flags.value(flag) else { continue };
+        node::set(settings, key, &value, &flags.name(flag)).map_err(|error| {
+            let expected = match flag {
+                "may-move" => "true or false",
+                "http" => "HOST:PORT or off",
+                _ => "HOST[:PORT]",
+            };
+            let hint = error.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            flags.invalid_value(flag, &format!("{}{hint}", error.message), expected)
+        })?;
     }
     Ok(())
 }
@@ -208,9 +227,16 @@ fn invalid(why: impl ToString) -> Failure {
 
 /// Creates a cluster or joins one, depending on the flags.
 fn create_state(paths: Paths, flags: &ServeFlags) -> Result<StateOrigin, Failure> {
-    let name = flags.value("name");
-    let advertise = flags.value("advertise").map(|it| with_default_port(&it, PORT_DEFAULT));
+    let name = checked_name(flags, "name", "node")?;
+    let advertise = advertised_address(flags)?;
     let token = flags.token();
+    if flags
+        .value("join-file")
+        .is_some_and(|path| stray_secret::is_evident_in(&path) && !Path::new(&path).exists())
+    {
+        return Err(invalid(stray_secret::refusal(&flags.name("join-file"))));
+    }
+
     let options = InitOptions { paths, name, advertise, cluster: None, from: None };
     let plan = || init::adjusted_plan(&options, &|settings| adjust(flags, settings));
 
@@ -273,8 +299,9 @@ fn gather(
     let node = plan.settings.id.clone();
     let Some(own) = peers.find(&node) else {
         let why = format!(
-            "this node, {node}, is not listed. Give every node the same list of all nodes, and its \
-             own name with --name"
+            "this node, {}, is not listed. Give every node the same list of all nodes, and its \
+             own name in QUORATE_NAME or --name",
+            shown(node.as_str())
         );
         return Err(flags.invalid("peers", &why));
     };
@@ -293,14 +320,23 @@ fn gather(
     let advertised = plan.settings.advertise.get_or_insert_with(|| own.address.clone());
     if *advertised != own.address {
         let why = format!(
-            "{node} is listed at {}, but --advertise or node.yaml has {advertised}: correct one",
-            own.address
+            "{node} is listed at {}, but {} or node.yaml has {}: correct one",
+            own.address,
+            flags.name("advertise"),
+            shown(advertised)
         );
         return Err(flags.invalid("peers", &why));
     }
     plan.address = Ok(own.address.clone());
 
-    let roll = Roll { node, peers, secret: flags.secret()? };
+    // The roll call would send such an entry to the name servers, and report it as unreachable.
+    let secret = flags.secret()?;
+    if let Some(position) = peers.position_of(|word| secret.is(word)) {
+        let why = format!("entry {position} contains the secret: remove it from the list");
+        return Err(flags.invalid("peers", &why));
+    }
+
+    let roll = Roll { node, peers, secret };
     gathering::gather(paths, plan, &roll, &cluster_name(flags)?, flags.token().as_ref())
 }
 
@@ -321,7 +357,7 @@ fn join(options: &JoinOptions, flags: &ServeFlags) -> Result<StateOrigin, Failur
         };
 
         if why != last_logged {
-            logger::write_now(&format!("waiting to join: {why}"));
+            logger::write_now(&flags.without_paths(format!("waiting to join: {why}")));
             last_logged = why;
         }
         pause(join::ROUND_EVERY);
@@ -351,15 +387,33 @@ fn found(paths: &Paths, mut plan: InitPlan, flags: &ServeFlags) -> Result<StateO
 }
 
 fn cluster_name(flags: &ServeFlags) -> Result<String, Failure> {
-    let name = flags.value("cluster").unwrap_or_else(|| CLUSTER_DEFAULT.to_owned());
-    init::check_name(&name, "cluster", &format!("choose another in {}", flags.name("cluster")))?;
-    Ok(name)
+    Ok(checked_name(flags, "cluster", "cluster")?.unwrap_or_else(|| CLUSTER_DEFAULT.to_owned()))
+}
+
+/// Returns the value of `flag`, which names a node or a cluster, as `what` says.
+fn checked_name(flags: &ServeFlags, flag: &str, what: &str) -> Result<Option<String>, Failure> {
+    let Some(name) = flags.value(flag) else { return Ok(None) };
+    init::check_name(&name, what, "choose another")
+        .map_err(|failure| flags.invalid_value(flag, &failure.message, NAME_RULE))?;
+    Ok(Some(name))
+}
+
+/// Returns the value of `--advertise`, with a port.
+fn advertised_address(flags: &ServeFlags) -> Result<Option<String>, Failure> {
+    let Some(value) = flags.value("advertise") else { return Ok(None) };
+    let address = with_default_port(&value, PORT_DEFAULT);
+    Address::parse(&address).map_err(|error| {
+        let why = format!("{value:?} is not HOST[:PORT]: {error}");
+        flags.invalid_value("advertise", &why, "HOST[:PORT]")
+    })?;
+    Ok(Some(address))
 }
 
 /// Returns the other nodes that `founder` invites with `--invite`, if there are any.
 fn invited(founder: &NodeId, flags: &ServeFlags) -> Result<Option<Invited<'static>>, Failure> {
     let Some(text) = flags.value("invite") else { return Ok(None) };
-    let mut names = parse_names(&text).map_err(|why| flags.invalid("invite", &why))?;
+    let mut names = parse_names(&text)
+        .map_err(|why| flags.invalid_value("invite", &why, "names with commas between them"))?;
     names.retain(|name| name != founder);
     let file = flags.value("join-file").ok_or_else(|| {
         let invite = flags.name("invite");

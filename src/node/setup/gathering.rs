@@ -176,11 +176,12 @@ fn obstacle(roll: &Roll, peer: &ListedPeer, outcome: &RollOutcome) -> Option<Str
         }
         RollOutcome::Proved { has_same_list, attendance, .. } => match attendance {
             Attendance::Member { cluster, .. } => {
-                let list = if *has_same_list { "" } else { ", and has another list" };
+                let list =
+                    if *has_same_list { "" } else { ", and has another list (the order counts)" };
                 format!("is a member of cluster {} already{list}", quoted(cluster))
             }
             Attendance::Waiting { .. } if !has_same_list => {
-                format!("has another list than {peers}")
+                format!("has another list than {peers} (the order counts)")
             }
             Attendance::Waiting { reaches_founder: false } if node == peers.founder() => {
                 format!("has not reached {node} yet")

@@ -9,6 +9,7 @@ use log::LevelFilter;
 use quorate_config::settings::peer_list::PeerList;
 use quorate_config::wire::environment::SECRET;
 use quorate_config::wire::roll_call::{FoundingSecret, SECRET_MIN};
+use quorate_config::wire::stray_secret;
 use quorate_config::wire::token::TokenFrom;
 use quorate_system::failure::{Exit, Failure};
 
@@ -46,6 +47,34 @@ impl ServeFlags {
         Failure::new(Exit::Config, format!("{}: {why}", self.name(flag)))
     }
 
+    /// Like `invalid`, for a reason that quotes the value. If the value may contain a secret, the
+    /// error says what is `expected` instead.
+    pub(crate) fn invalid_value(&self, flag: &str, why: &str, expected: &str) -> Failure {
+        if !self.may_have_secret(flag) {
+            return self.invalid(flag, why);
+        }
+        let why = format!(
+            "the value is invalid, and is not shown because it may contain a secret. Write \
+             {expected}, and nothing else on that line"
+        );
+        self.invalid(flag, &why)
+    }
+
+    /// Returns `message` without the paths of the secret and the token, if they may contain a secret.
+    pub(crate) fn without_paths(&self, mut message: String) -> String {
+        for flag in ["secret-file", "join-file"] {
+            if let Some(path) = self.value(flag).filter(|_| self.may_have_secret(flag)) {
+                message =
+                    message.replace(&path, &format!("the file that {} names", self.name(flag)));
+            }
+        }
+        message
+    }
+
+    fn may_have_secret(&self, flag: &str) -> bool {
+        self.value(flag).is_some_and(|value| stray_secret::is_possible_in(&value))
+    }
+
     /// Returns where the join token comes from, if there is a source.
     pub(crate) fn token(&self) -> Option<TokenFrom> {
         let word = self.value("join").map(TokenFrom::Word);
@@ -75,7 +104,8 @@ impl ServeFlags {
     }
 
     pub(crate) fn secret(&self) -> Result<FoundingSecret, Failure> {
-        self.secret.get_or_init(|| self.read_secret()).clone()
+        let secret = self.secret.get_or_init(|| self.read_secret()).clone();
+        secret.map_err(|failure| Failure::new(failure.exit, self.without_paths(failure.message)))
     }
 
     /// Reads the secret from its file, or else from its variable. The secret has no flag, because
@@ -108,7 +138,8 @@ impl ServeFlags {
     pub(crate) fn log_level(&self) -> Result<Option<LevelFilter>, Failure> {
         let Some(word) = self.value("log-level") else { return Ok(None) };
         let level: log::Level = word.parse().map_err(|_| {
-            self.invalid("log-level", &format!("{word:?} is not error, warn, info, debug or trace"))
+            let levels = "error, warn, info, debug or trace";
+            self.invalid_value("log-level", &format!("{word:?} is not {levels}"), levels)
         })?;
         Ok(Some(level.to_level_filter()))
     }

@@ -78,10 +78,12 @@ fn variables_are_ignored_once_a_state_exists_and_create_no_cluster_after_its_los
     alpha.end(Signal::TERM);
 
     set_environment(alpha, &["QUORATE_CLUSTER=shed", "QUORATE_MAY_MOVE=no", "QUORATE_NAME=a b"]);
+    alpha.prefix.push(format!("QUORATE_HTTP=off {}", test_common::secrets::SECRETS[0]));
     alpha.start();
     for variable in ["CLUSTER=\"shed\"", "MAY_MOVE=\"no\"", "NAME=\"a b\""] {
         await_log(alpha, &format!("QUORATE_{variable} is ignored"));
     }
+    await_log(alpha, "QUORATE_HTTP=\"<not shown: may contain a secret>\" is ignored");
     eventually("alpha shows the unchanged cluster.yaml", || {
         (alpha.ask(&["show"]).stdout == document).then_some(())
     });

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use quorate_config::wire::control::LinkState;
 use rustix::process::Signal;
 use serde_json::Value;
+use test_common::secrets::{SECRETS, is_quoted_in};
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::command::{QUORATE, Running, run};
@@ -29,6 +30,8 @@ fn no_cluster_is_created_until_every_peer_has_the_secret_the_list_and_its_name()
     let mut cluster = listed(3);
     let charlie = format!("charlie at {}", cluster.nodes[2].address);
     let other_list = format!("QUORATE_PEERS={}", list_of(&cluster.nodes[1..]));
+    let difference =
+        format!("has another list than {} (the order counts)", list_of(&cluster.nodes));
     let listen = format!("QUORATE_LISTEN={}", cluster.nodes[2].address);
     cluster.node("charlie").prefix.push(listen);
     cluster.node("bravo").start();
@@ -37,7 +40,7 @@ fn no_cluster_is_created_until_every_peer_has_the_secret_the_list_and_its_name()
 
     for (variable, reason) in [
         ("QUORATE_SECRET=a secret of another cluster", "has another secret"),
-        (&other_list, "has another list"),
+        (&other_list, &difference),
         ("QUORATE_NAME=bravo", "was started with the name bravo"),
     ] {
         cluster.node("charlie").prefix.push(variable.to_owned());
@@ -286,13 +289,15 @@ fn flags_override_their_variables_and_mistakes_leave_no_files() {
 
     for (flags, code, message) in [
         ("--id delta", 78, "this node, delta, is not listed"),
+        ("--id delta", 78, "in QUORATE_NAME or --name"),
+        ("--http 8001", 78, "--http: `http` is `8001`: it is only a port"),
         ("--id a --name a", 2, "use either --name or --id"),
         ("--peers alpha=127.0.0.1", 78, "--peers: list at least two nodes"),
-        ("--peers 127.0.0.1,127.0.0.2", 78, "is not NAME=HOST[:PORT]"),
+        ("--peers 127.0.0.1,127.0.0.2", 78, "--peers: entry 1 has no `=`"),
         ("--peer a=127.0.0.1 --peer a=127.0.0.2", 78, "a is listed twice"),
         ("--peers a=127.0.0.1,b=127.0.0.1:9901", 78, "have the same address"),
         ("--peers a=localhost,b=192.0.2.1", 78, "only one of a and b has a loopback address"),
-        ("--peers a=0.0.0.0,b=192.0.2.1", 78, "cannot connect to the address in `a=0.0.0.0`"),
+        ("--peers a=0.0.0.0,b=192.0.2.1", 78, "entry 1 has an address to which other"),
         ("--advertise 127.0.0.1:1", 78, "alpha is listed at"),
         ("--founder alpha", 78, "leave out --founder"),
         ("--log-level loud", 78, "--log-level"),
@@ -311,4 +316,51 @@ fn flags_override_their_variables_and_mistakes_leave_no_files() {
 
     fs::write(alpha.home.join("node.yaml"), "id: alpha\n").unwrap();
     alpha.fail_to_start().refused(78, &["but listens on [::]:9901"]);
+}
+
+#[test]
+fn no_error_quotes_a_secret_that_shares_a_line_with_another_variable() {
+    let mut cluster = listed(2);
+    let list = list_of(&cluster.nodes);
+    let alpha = cluster.node("alpha");
+    let secret = SECRETS[0];
+
+    for (variable, code, message) in [
+        (format!("PEERS={list} QUORATE_SECRET={secret}"), 78, "entry 3 is the variable"),
+        (format!("PEERS={list} {}", SECRETS[2]), 78, "entry 3 has an invalid name"),
+        (format!("NAME=alpha {secret}"), 78, "QUORATE_NAME: the value is invalid"),
+        (format!("NAME= {secret}"), 78, "is not listed"),
+        (format!("CLUSTER=shop,{secret}"), 78, "QUORATE_CLUSTER: the value is invalid"),
+        (format!("ADVERTISE=127.0.0.1;{secret}"), 78, "Write HOST[:PORT], and nothing else"),
+        (format!("ADVERTISE= {secret}"), 78, "but QUORATE_ADVERTISE or node.yaml has"),
+        (format!("LISTEN={secret}\t127.0.0.1"), 78, "QUORATE_LISTEN: the value is invalid"),
+        (format!("HTTP=off {secret}"), 78, "Write HOST:PORT or off"),
+        (format!("MAY_MOVE=true {secret}"), 78, "Write true or false"),
+        (format!("LOG_LEVEL=info {secret}"), 78, "Write error, warn"),
+        (format!("JOIN_FILE=/no/token {secret}"), 78, "QUORATE_JOIN_FILE contains a secret"),
+        (format!("SECRET_FILE=/dev/null/a {secret}"), 74, "that QUORATE_SECRET_FILE names"),
+    ] {
+        alpha.prefix.push(format!("QUORATE_{variable}"));
+        let outcome = alpha.ask(&["serve"]);
+        assert!(!is_quoted_in(&outcome.stderr), "{outcome:?}");
+        outcome.refused(code, &[message]);
+        alpha.prefix.pop();
+    }
+}
+
+#[test]
+fn a_secret_that_passes_for_an_entry_an_argument_or_a_path_is_rejected_and_not_quoted() {
+    let cluster = listed(2);
+    let alpha = &cluster.nodes[0];
+    let list = format!("alpha=localhost,{SECRET}=localhost:1");
+    let home = format!("QUORATE_HOME={} {SECRET}", alpha.home.display());
+
+    for (outcome, code, message) in [
+        (alpha.ask(&["serve", "--peers", &list]), 78, "entry 2 contains the secret"),
+        (alpha.ask(&["serve", "--peers", "a=b,c=d", SECRET]), 2, "unexpected argument <not shown"),
+        (run(&alpha.prefix, ["env", &home, QUORATE, "serve"]), 78, "QUORATE_HOME contains"),
+    ] {
+        assert!(!outcome.stderr.contains(SECRET), "{outcome:?}");
+        outcome.refused(code, &[message]);
+    }
 }
