@@ -33,6 +33,7 @@ pub mod thread;
 pub mod time_zone;
 pub mod timer;
 pub mod trusted_path;
+pub mod users;
 pub mod volatility;
 pub mod watchdog_device;
 

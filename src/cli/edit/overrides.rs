@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::users::{self, name_of};
 use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::words::Word;
@@ -15,6 +14,7 @@ use quorate_protocol::status::Suspension;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::users::{self, name_of};
 use rustix::process::getuid;
 
 use crate::client::{self, ANSWER_LIMIT, committed};

@@ -55,7 +55,6 @@ pub mod suggest;
 mod template;
 pub mod time;
 pub mod timing;
-pub mod users;
 pub mod names;
 pub mod yaml;
 pub mod zones;

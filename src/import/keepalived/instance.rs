@@ -19,9 +19,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use quorate_config::settings;
 use quorate_config::settings::route::ServiceRoute;
 use quorate_config::settings::yaml_edit::YamlValue;
-use quorate_config::settings::{self, users};
+use quorate_system::users;
 
 use super::syntax::Directive;
 use super::{duration, election, routes, scripts};

@@ -12,11 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::users;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, Waker, wait_with_waker};
 use quorate_system::thread::lock;
+use quorate_system::users;
 use rustix::fs::Gid;
 use rustix::process::{getegid, geteuid};
 

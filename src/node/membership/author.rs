@@ -5,12 +5,12 @@
 //! standby and maintenance entries.
 
 use quorate_config::settings::cluster;
-use quorate_config::settings::users::{self, name_of};
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_protocol::durable::Byline;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
+use quorate_system::users::{self, name_of};
 
 /// Returns the byline for an edit that the local user with the id `user` is requesting on `node`.
 pub fn of(user: u32, node: &NodeId) -> Option<Byline> {

@@ -27,11 +27,11 @@ use std::sync::Arc;
 
 use quorate_config::settings::service::{Service, Step};
 use quorate_config::settings::service_probe::{OnProbeFailure, ServiceTest};
-use quorate_config::settings::users;
 use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
 use quorate_system::trusted_path::Owners;
+use quorate_system::users;
 use rustix::fs::{Access, access};
 
 use crate::runner::addresses::Addresses;

@@ -13,12 +13,12 @@ use std::path::Path;
 use std::process::Command;
 
 use quorate_config::settings::service::OWN_PROGRAM;
-use quorate_config::settings::users;
 use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
 use quorate_supervisor::child_limits;
 use quorate_system::account::Account;
 use quorate_system::trusted_path::{self, Owners};
+use quorate_system::users;
 use rustix::fs::Mode;
 use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
 

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_config::settings::command_policy::CommandPolicy;
-use quorate_config::settings::users;
 use quorate_config::wire::environment::PATH;
 use quorate_node::probes::command::ProbeCommand;
 use quorate_node::probes::files::system_file;
@@ -17,6 +16,7 @@ use quorate_system::account::Account;
 use quorate_system::installation::with_paths;
 use quorate_system::poll::Deadline;
 use quorate_system::trusted_path;
+use quorate_system::users;
 
 use super::context::{ProbeContext, within};
 

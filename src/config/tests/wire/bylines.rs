@@ -2,12 +2,12 @@
 //! stored and sent with the file, but affects no decision.
 
 use quorate_config::settings::cluster;
-use quorate_config::settings::users::name_of;
 use quorate_config::wire::codec::{carries_document, encode};
 use quorate_config::wire::record;
 use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::message::{Message, Offer};
 use quorate_protocol::types::{Position, Term};
+use quorate_system::users::name_of;
 
 use super::{document, read};
 

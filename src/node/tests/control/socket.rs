@@ -7,8 +7,8 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::settings::cluster;
 use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::{cluster, users};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{CONTROL_FRAME_MAX, Request, Response};
 use quorate_config::wire::control_frame;
@@ -27,6 +27,7 @@ use quorate_protocol::effects::Input;
 use quorate_system::clock;
 use quorate_system::failure::Exit;
 use quorate_system::poll::{Deadline, Interest, wait};
+use quorate_system::users;
 
 use crate::tests::core::driver::{PATIENCE, running, running_from, wait_for};
 use crate::tests::fixtures::{TestDir, alone, chmod, member, node};
