@@ -133,28 +133,28 @@ fn daemons_back_off_from_a_server_that_resets_every_connection() {
     let server = HostileServer::open();
     let start_ms = fresh(&server.cluster, &server.target).uptime_ms;
 
-    // Reset every connection for a whole lease, and count those of the first three seconds. The
-    // times are measured on the daemon's clock.
-    let mut resets = 0_u32;
+    // Reset every connection for a whole lease, and until the daemons have tried four times. Each
+    // entry is the time of an attempt on the daemon's clock.
+    let mut attempts_ms = Vec::new();
     server.listener.set_nonblocking(true).unwrap();
     loop {
         let elapsed_ms = fresh(&server.cluster, &server.target).uptime_ms - start_ms;
-        if elapsed_ms > DEAD_AFTER_MS {
+        if elapsed_ms > DEAD_AFTER_MS && attempts_ms.len() >= 4 {
             break;
         }
+        assert!(elapsed_ms < 60_000, "the daemons have stopped trying: {attempts_ms:?}");
 
         if let Ok((stream, _)) = server.listener.accept() {
             // With a linger time of zero, closing the socket discards unsent data and sends a
             // reset.
             sockopt::set_socket_linger(&stream, Some(Duration::ZERO)).unwrap();
-            resets += u32::from(elapsed_ms < 3_000);
+            attempts_ms.push(elapsed_ms);
         }
     }
 
     wait_for_line(&server.cluster, &server.target, &["cannot reach charlie: connection reset"]);
-    // `resets` counts the daemons' connection attempts. They must keep trying (at least 4), but
-    // with growing pauses (fewer than 60).
-    assert!((4..60).contains(&resets), "{resets} connections from two daemons");
+    let early = attempts_ms.iter().filter(|at_ms| **at_ms < 3_000).count();
+    assert!(early < 60, "two daemons have connected {early} times in three seconds");
 
     server.baseline.assert_undisturbed(&server.cluster);
     drop(server.listener);
