@@ -29,6 +29,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # With an `fsGroup`, the default would open the node's key to that group in each new pod.
+      securityContext: {fsGroupChangePolicy: OnRootMismatch}
       # A master waits for its programs and hooks.
       terminationGracePeriodSeconds: 600
       affinity:

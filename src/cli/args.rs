@@ -28,6 +28,8 @@ pub struct Args {
     /// Whether the user typed `--` before the trailing operands, which are the command line of
     /// another program.
     pub(crate) has_separator: bool,
+    /// The words after `--`, for a command with `Operand::ManyThenProgram`.
+    pub(crate) program: Vec<OsString>,
 }
 
 impl Args {

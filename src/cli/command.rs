@@ -46,6 +46,9 @@ pub enum Operand {
     /// The command line of another program, which quorate does not parse. The string is its
     /// placeholder in the help.
     Trailing(&'static str),
+    /// Any number of operands, and then `--` and the command line of another program, which are
+    /// optional too. The strings are their placeholders in the help.
+    ManyThenProgram(&'static str, &'static str),
 }
 
 /// The section of the command overview in which a command is listed.

@@ -91,6 +91,9 @@ impl CommandSpec {
             Operand::OneThenMany(first, rest) => Some(format!("{first} [{rest}...]")),
             Operand::Many(name) => Some(format!("[{name}...]")),
             Operand::Trailing(name) => Some(format!("-- {name} [ARGUMENT...]")),
+            Operand::ManyThenProgram(first, program) => {
+                Some(format!("[[{first}...] -- {program} [ARGUMENT...]]"))
+            }
         };
 
         // Append each part to the last line. If the line would exceed 78 columns, start a new one,

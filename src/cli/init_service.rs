@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG};
 use quorate_node::runner::unit::{self, RUNIT_DIRECTORIES};
 use quorate_system::init::Init;
 use quorate_system::procfs::{Snapshot, name_of};
@@ -153,4 +154,10 @@ fn run(argv: &[&str]) -> Result<(), String> {
 /// Returns whether `directory` contains an entry called `name`.
 fn has(directory: &str, name: &str) -> bool {
     Path::new(directory).join(name).exists()
+}
+
+/// Returns the installed init service that starts the service runner of the node at `paths`. It
+/// serves only the node of the system-wide node.yaml.
+pub(crate) fn runner_of(paths: &Paths) -> Option<InitService> {
+    if paths.config.path == Path::new(SYSTEM_CONFIG) { InitService::find(RUNNER) } else { None }
 }

@@ -98,6 +98,13 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
             line.args.has_separator = own_words.last().is_some_and(|word| word == "--");
             return Ok(line);
         }
+        if line.takes_program()
+            && let Some(mut rest) = parser.try_raw_args()
+            && rest.next_if(|word| word == "--").is_some()
+        {
+            line.args.program.extend(rest);
+            return Ok(line);
+        }
 
         match parser.next().map_err(|error| line.args.error(error.to_string()))? {
             None => break,
@@ -143,8 +150,14 @@ impl CommandLine {
             | Operand::Optional(_)
             | Operand::OneOrTwo(..)
             | Operand::OneThenMany(..)
-            | Operand::Many(_) => false,
+            | Operand::Many(_)
+            | Operand::ManyThenProgram(..) => false,
         })
+    }
+
+    /// Returns whether a `--` ends the operands, and begins the command line of another program.
+    fn takes_program(&self) -> bool {
+        self.spec.is_some_and(|spec| matches!(spec.operand, Operand::ManyThenProgram(..)))
     }
 
     /// Returns the flags that are valid at this point: those of the command, if it is already
@@ -206,7 +219,10 @@ impl CommandLine {
             Operand::None => 0,
             Operand::One(_) | Operand::Optional(_) => 1,
             Operand::OneOrTwo(..) => 2,
-            Operand::OneThenMany(..) | Operand::Many(_) | Operand::Trailing(_) => usize::MAX,
+            Operand::OneThenMany(..)
+            | Operand::Many(_)
+            | Operand::Trailing(_)
+            | Operand::ManyThenProgram(..) => usize::MAX,
         };
 
         if self.args.operands.len() == max_operands {

@@ -179,7 +179,8 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
 
     // Suggest the most urgent next step. If this node is still in `newcomers`, it needs an
     // operator's approval: the caller has waited long enough for an approved node to be promoted.
-    let mut placements = report.services.iter().flat_map(|it| &it.nodes);
+    let with_files = report.services.iter().filter(|it| !it.is_from_command_line());
+    let mut placements = with_files.flat_map(|it| &it.nodes);
     let lacks_services =
         placements.any(|it| it.node == *node && it.problem == Some(ServiceProblem::Missing));
     let next = match report.newcomers.iter().find(|it| it.id == *node) {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 use log::LevelFilter;
 use quorate_config::settings::address::Address;
+use quorate_config::settings::main_service::MainDefinition;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_protocol::effects::Input;
@@ -37,9 +38,11 @@ use crate::hooks::start::PreparedHooks;
 use crate::input_sink::InputSink;
 use crate::network::Network;
 use crate::peer_requests::PeerRequests;
-use crate::reload::{is_json, level, read_settings, reload};
+use crate::reload::{is_json, level, read_own_settings, read_settings, reload};
+use crate::runner::main_program::MainProgram;
 use crate::sd_notify::ServiceManager;
 use crate::services::Services;
+use crate::services::child::check_place_of_program;
 use crate::setup::serve_flags::ServeFlags;
 use crate::setup::{first_start, identity, load_state};
 use crate::storage::disk_metadata::DiskMetadata;
@@ -58,6 +61,8 @@ pub struct ServeOptions {
     /// The paths of all files.
     pub paths: Paths,
     pub flags: ServeFlags,
+    /// The service of `-- CMD`.
+    pub main: Option<MainDefinition>,
     /// The extensions that this build adds to the daemon, in start order. The list is empty in the
     /// small build, which leaves out monitoring.
     pub extensions: Vec<ExtensionSpec>,
@@ -87,6 +92,7 @@ struct Parts {
     signals: Receiver<Signal>,
     fitness: Arc<NodeHealth>,
     services: Arc<Services>,
+    has_main_program: bool,
     hooks: Option<Arc<HookConfig>>,
     hardware_watchdog: Option<Arc<HardwareWatchdog>>,
     /// The service manager, such as systemd, that started the daemon.
@@ -100,6 +106,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     let started = clock::now();
     let log_level = flags.log_level()?;
     socket::check_length(&paths.socket.path)?;
+    let program = main_program(options)?;
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
 
@@ -112,8 +119,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
         return Ok(());
     };
 
-    let config = &paths.config.path;
-    let settings = read_settings(config)?;
+    let settings = read_own_settings(paths)?;
     let limits = ChildLimits::current();
     let prepared_hooks = PreparedHooks::prepare(&settings, paths, limits)?;
     start_log(&settings, log_level)?;
@@ -144,7 +150,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
 
     // Start the components. The election loop comes after the hooks and the hardware watchdog,
     // because both must be ready before the node can become master.
-    let startup = Startup { started, limits, origin };
+    let startup = Startup { started, limits, origin, program };
     let mut parts = start(options, &settings, keys, store, signals, startup)?;
     if let Some(prepared_hooks) = prepared_hooks {
         let survivors = Arc::clone(parts.fitness.survivors());
@@ -165,6 +171,23 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     shutdown.and_then(|()| check_undone(&parts))
 }
 
+/// Finds the program of the command line, and checks that this node could run it. This comes before
+/// a founding, so that a mistake leaves nothing behind.
+fn main_program(
+    ServeOptions { paths, flags, main, .. }: &ServeOptions,
+) -> Result<Option<MainProgram>, Failure> {
+    let Some(definition) = main else { return Ok(None) };
+    let program = MainProgram::find(definition)?;
+
+    // A new node has no node.yaml yet. Any other error is reported when the daemon reads the file.
+    let top = match read_settings(&paths.config.path) {
+        Ok(settings) => settings.shared_top(),
+        Err(_) => flags.shared_top()?,
+    };
+    check_place_of_program(paths, top)?;
+    Ok(Some(program))
+}
+
 /// Handles signals until one of them shuts the daemon down. Returns an error if a second signal
 /// forces an immediate exit.
 fn handle_signals(
@@ -179,11 +202,10 @@ fn handle_signals(
         match parts.signals.recv().expect("the signal thread never ends") {
             Signal::Reload => {
                 parts.service_manager.reloading();
-                let config = &paths.config.path;
                 let counters = parts.driver.counters();
                 let old_hooks = settings.hooks.clone();
                 let (reloaded, needs_restart) =
-                    reload(config, settings, log_level, parts.hooks.as_deref(), counters);
+                    reload(paths, settings, log_level, parts.hooks.as_deref(), counters);
                 settings = reloaded;
                 if let Some(keys) = needs_restart {
                     parts.control.set_needs_restart(keys);

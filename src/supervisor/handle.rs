@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, PipeWriter};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -113,8 +113,25 @@ impl ReadySupervisor {
         service: Option<&str>,
         output: Option<&RunOutput>,
     ) -> io::Result<Self> {
+        Self::spawn(&mut command(cmd, service, output)?)
+    }
+
+    /// Like `start`, but the supervisor and CMD inherit `variables` instead of the environment of
+    /// this process.
+    pub fn start_with(
+        cmd: &[OsString],
+        service: &str,
+        variables: &[(OsString, OsString)],
+    ) -> io::Result<Self> {
+        let mut command = command(cmd, None, None)?;
+        command.env_clear().envs(variables.iter().cloned()).env(environment::SERVICE, service);
+        Self::spawn(&mut command)
+    }
+
+    /// Spawns `command`, with the channel to this process as its standard input.
+    fn spawn(command: &mut Command) -> io::Result<Self> {
         let (channel, theirs) = Channel::to_child()?;
-        let pid = start(cmd, service, theirs, output)?;
+        let pid = Pid::from_child(&command.stdin(Stdio::from(theirs)).spawn()?);
         Ok(Self { channel, pid, cgroup: group_of(pid) })
     }
 
@@ -301,34 +318,32 @@ impl Leftovers {
     }
 }
 
-/// Spawns the supervisor, with `channel` as its standard input.
+/// Returns the command that starts the supervisor of `cmd`.
 #[expect(clippy::disallowed_methods, reason = "the run supervisor is started here only")]
-fn start(
+fn command(
     cmd: &[OsString],
     service: Option<&str>,
-    channel: OwnedFd,
     output: Option<&RunOutput>,
-) -> io::Result<Pid> {
+) -> io::Result<Command> {
     // Returns a copy of the pipe if there is one, and otherwise the stream of this process.
     let stream = |output: Option<&RunOutput>| match output {
         Some(output) => output.pipe.try_clone().map(Stdio::from),
         None => Ok(Stdio::inherit()),
     };
 
-    let child = Command::new("/proc/self/exe")
+    let mut command = Command::new("/proc/self/exe");
+    command
         .arg0("quorate")
         .arg(run_supervisor::NAME)
         .args(cmd)
         .env_remove(environment::SECRET)
         .envs(service.map(|name| (environment::SERVICE, name)))
-        .stdin(Stdio::from(channel))
         .stdout(stream(output.filter(|output| output.has_stdout))?)
         .stderr(stream(output)?)
         // A separate process group keeps Ctrl-C, which is meant for CMD, from reaching the
         // supervisor.
-        .process_group(0)
-        .spawn()?;
-    Ok(Pid::from_child(&child))
+        .process_group(0);
+    Ok(command)
 }
 
 /// Returns the control group that the child process `supervisor` creates for CMD, below the group

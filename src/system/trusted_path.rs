@@ -4,9 +4,13 @@
 //! The path is resolved step by step from the root directory, following every symbolic link. Each
 //! directory, each link and the file itself must belong to root or to the daemon's user, and must
 //! not be writable by other users. A sticky directory such as /tmp is accepted, because users
-//! cannot remove or rename each other's files in it.
+//! cannot remove or rename each other's files in it. The root group may have write access, and so
+//! may the user's private group, which a umask of 002 gives to every new file.
 //!
-//! [`Owners::AnyFor`] relaxes the rule for a program that runs without privileges.
+//! [`Owners::AnyFor`] relaxes the rule for a program that runs without privileges, and [`volume`]
+//! for the files of a node that lie on the volume of a container.
+
+pub mod volume;
 
 use std::ffi::OsString;
 use std::fmt;
@@ -16,8 +20,11 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{Access, OFlags, access};
+use rustix::fs::{Access, OFlags, access, lgetxattr};
+use rustix::io::Errno;
 use rustix::process::geteuid;
+
+use crate::users;
 
 /// The kernel's own limit on symbolic links.
 const LINKS_MAX: usize = 40;
@@ -30,6 +37,7 @@ const NODE_FILE: &str = "node.yaml";
 const WRITABLE_BY_GROUP: u32 = 0o020;
 const WRITABLE_BY_OTHERS: u32 = 0o002;
 const STICKY: u32 = 0o1000;
+const SETGID: u32 = 0o2000;
 
 /// The accounts that may be able to change a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,6 +50,8 @@ pub enum Owners {
     /// All users can create an entry in a directory such as /tmp. Such an entry must therefore
     /// belong to root, or to the user with this id.
     AnyFor(u32),
+    /// All users. This is for a program that the user has named on the command line.
+    Anyone,
 }
 
 impl Owners {
@@ -172,8 +182,23 @@ fn reversed_components(path: &Path) -> Vec<OsString> {
 /// it. A final symbolic link is not followed.
 fn trusted_metadata(path: &Path, owners: Owners, source: &str) -> Result<Metadata, UntrustedPath> {
     let meta = fs::symlink_metadata(path).map_err(|error| inaccessible(path, &error, source))?;
-    let shown = path.display();
+    check_entry(path, &meta, owners, |user_id| has_private_group(path, &meta, user_id))?;
+    Ok(meta)
+}
 
+/// Checks that only `owners` can change the entry at `path`, whose metadata is `meta`.
+/// `is_group_of` returns whether the entry's group is private to the user with the given id.
+fn check_entry(
+    path: &Path,
+    meta: &Metadata,
+    owners: Owners,
+    is_group_of: impl Fn(u32) -> bool,
+) -> Result<(), UntrustedPath> {
+    if owners == Owners::Anyone {
+        return Ok(());
+    }
+
+    let shown = path.display();
     if let Owners::RootAnd(user_id) = owners
         && meta.uid() != 0
         && meta.uid() != user_id
@@ -191,24 +216,44 @@ fn trusted_metadata(path: &Path, owners: Owners, source: &str) -> Result<Metadat
     // - In a sticky directory, only an entry's owner can replace the entry. That owner is checked
     //   with the next path component.
     if meta.is_symlink() || (meta.is_dir() && mode & STICKY != 0) {
-        return Ok(meta);
+        return Ok(());
     }
 
-    // Write access for the group is acceptable if it is the root group, or if any owner is.
+    // Write access for the group is acceptable if it is root's or the user's, or if any owner is.
     let writers = if mode & WRITABLE_BY_OTHERS != 0 {
         "all users"
     } else if mode & WRITABLE_BY_GROUP != 0
+        && let Owners::RootAnd(user_id) = owners
         && meta.gid() != 0
-        && matches!(owners, Owners::RootAnd(_))
+        && !is_group_of(user_id)
     {
         "its group"
     } else {
-        return Ok(meta);
+        return Ok(());
     };
 
     let mode = mode & 0o7777;
     let message = format!("{shown} can be changed by {writers} (mode {mode:04o})");
     Err(rejection(message, format!("chmod go-w {shown}")))
+}
+
+/// Returns whether the entry at `path`, whose metadata is `meta`, belongs to the user `user_id` and
+/// to a group that admits no other account.
+fn has_private_group(path: &Path, meta: &Metadata, user_id: u32) -> bool {
+    // Kubernetes gives the `fsGroup` to every container of a pod, which /etc/group does not show,
+    // and sets the setgid bit on the volume (pkg/volume/volume_linux.go).
+    let may_be_fs_group = meta.mode() & SETGID != 0 && volume::is_mount_point(path);
+    if meta.uid() != user_id || may_be_fs_group {
+        return false;
+    }
+
+    // With an access control list, the group's bits apply to every account in that list (acl(5)).
+    let size_of_list = lgetxattr(path, "system.posix_acl_access", &mut [0_u8; 0][..]);
+    if !matches!(size_of_list, Err(Errno::NODATA | Errno::NOTSUP)) {
+        return false;
+    }
+    let passwd = users::read("/etc/passwd");
+    users::is_private_group(&passwd, &users::read("/etc/group"), user_id, meta.gid())
 }
 
 /// Converts an error from accessing `path` into a rejection with suitable advice.

@@ -59,3 +59,37 @@ pub fn groups_of(groups: &str, user: &str) -> Vec<u32> {
     };
     groups.lines().filter_map(id_if_member).collect()
 }
+
+/// Returns whether `group` is the private group of `user`, so that it includes no other account.
+/// `users` and `groups` are the texts of /etc/passwd and /etc/group.
+///
+/// The group must have the user's name, as `useradd --user-group` gives it (useradd(8)). These files
+/// do not list the accounts of a directory service, which may belong to a group such as `users`.
+pub fn is_private_group(users: &str, groups: &str, user: u32, group: u32) -> bool {
+    const ID_FIELD: usize = 2;
+    const PRIMARY_GROUP_FIELD: usize = 3;
+    const MEMBERS_FIELD: usize = 3;
+
+    let Some(name) = name_of(users, user) else { return false };
+
+    let accounts = entries_with(users, PRIMARY_GROUP_FIELD, group);
+    let is_only_account =
+        !accounts.is_empty() && accounts.iter().all(|fields| fields[ID_FIELD].parse() == Ok(user));
+
+    // Several entries may have the same id.
+    let entries = entries_with(groups, ID_FIELD, group);
+    let is_named_after_user = entries.iter().any(|fields| fields[0] == name);
+    let lists = entries.iter().filter_map(|fields| fields.get(MEMBERS_FIELD));
+    let mut members = lists.flat_map(|list| list.split(','));
+    let has_no_other_member = members.all(|member| member.is_empty() || member == name);
+
+    is_only_account && is_named_after_user && has_no_other_member
+}
+
+/// Returns the fields of each line of `text` that has the number `id` in the field `index`.
+fn entries_with(text: &str, index: usize, id: u32) -> Vec<Vec<&str>> {
+    let entries = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
+    entries
+        .filter(|fields| fields.get(index).is_some_and(|it| it.trim().parse() == Ok(id)))
+        .collect()
+}

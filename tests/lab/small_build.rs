@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use crate::lab::daemon::services::command_line::assert_works_as_process_1;
 use crate::lab::support::previous_release;
 use quorate_cli::commands::{self, FULL_ONLY};
 use quorate_config::settings::cluster::{self, CORE_KEYS};
@@ -111,6 +112,12 @@ fn the_small_build_rejects_a_service_file_with_a_probe_that_needs_the_full_build
     checked("{tcp: \"127.0.0.1:80\"}").printed();
     checked("{http: \"http://127.0.0.1/\"}").refused(65, &[FULL_BUILD]);
     checked("{tcp: \"127.0.0.1:80\", expect: ok}").refused(65, &[FULL_BUILD]);
+}
+
+#[test]
+fn the_small_build_runs_the_program_of_its_command_line_as_process_1() {
+    let Some(small) = small_build() else { return };
+    assert_works_as_process_1(&small);
 }
 
 #[test]

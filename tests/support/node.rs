@@ -34,6 +34,8 @@ pub(crate) struct Node {
     pub(crate) prefix: Vec<String>,
     /// The path of the `quorate` binary that this node runs.
     pub(crate) program: PathBuf,
+    /// The last arguments of `quorate serve`, such as `-- CMD`.
+    pub(crate) arguments: Vec<String>,
     daemon: Option<Running>,
 }
 
@@ -49,6 +51,7 @@ impl Node {
             home: home.to_owned(),
             prefix: prefix.to_vec(),
             program: QUORATE.into(),
+            arguments: Vec::new(),
             daemon: None,
         }
     }
@@ -160,7 +163,9 @@ impl Node {
     /// Starts a daemon whose standard error goes to `stderr`. The caller owns the process, and this
     /// `Node` does not track it.
     pub(crate) fn start_into(&self, stderr: File) -> Running {
-        self.start_words(&["serve"], stderr)
+        let mut line = self.line(&["serve"]);
+        line.extend(self.arguments.iter().map(OsString::from));
+        Running::start(&self.prefix, line, stderr)
     }
 
     /// Starts the `quorate` command `words` in the background. Its standard error goes to `stderr`.
@@ -206,6 +211,11 @@ impl Node {
     /// Sends `signal` to the daemon, waits for it to exit, and returns its exit code.
     pub(crate) fn end(&mut self, signal: Signal) -> i32 {
         self.signal(signal);
+        self.await_exit()
+    }
+
+    /// Waits for the daemon to exit, and returns its exit code.
+    pub(crate) fn await_exit(&mut self) -> i32 {
         self.daemon.take().expect("its daemon runs").wait()
     }
 

@@ -59,7 +59,7 @@ pub(crate) fn problems(service: &ServiceReport) -> Vec<String> {
 }
 
 /// Returns whether `service` is running, and no node reports a problem with it.
-fn is_ready(service: &ServiceReport) -> bool {
+pub(crate) fn is_ready(service: &ServiceReport) -> bool {
     service.state == ServiceState::Running && problems(service).is_empty()
 }
 
@@ -146,9 +146,54 @@ impl ServiceCluster {
         what: &str,
         condition: impl Fn(&ServiceReport) -> bool,
     ) -> ServiceReport {
+        self.until_service("web", index, what, condition)
+    }
+
+    /// Like `until`, for the service `name`.
+    pub(crate) fn until_service(
+        &self,
+        name: &str,
+        index: usize,
+        what: &str,
+        condition: impl Fn(&ServiceReport) -> bool,
+    ) -> ServiceReport {
         eventually(what, || {
-            self.status(index)?.services.into_iter().find(|it| it.name == "web" && condition(it))
+            self.status(index)?.services.into_iter().find(|it| it.name == name && condition(it))
         })
+    }
+
+    /// Sets the last `arguments` of `quorate serve` for the next start of the node `index`. `STEP`
+    /// in them is replaced by the path of the step script.
+    pub(crate) fn set_arguments(&mut self, index: usize, arguments: &[&str]) {
+        let step = self.file("step");
+        let expanded = arguments.iter().map(|it| it.replace("STEP", step.to_str().unwrap()));
+        self.cluster.nodes[index].arguments = expanded.collect();
+    }
+
+    /// Starts every daemon with these last `arguments`, and waits until all nodes could run `main`.
+    /// Returns the index of the node that runs it.
+    pub(crate) fn start_with_program(&mut self, arguments: &[&str]) -> usize {
+        (0..3).for_each(|index| self.set_arguments(index, arguments));
+        self.cluster.start();
+        self.cluster.await_settled();
+        self.await_main()
+    }
+
+    /// Waits until all nodes report that `main` runs, and that every voter could take it over.
+    /// Returns the index of the node that runs it.
+    pub(crate) fn await_main(&self) -> usize {
+        let ready_on = |index| self.until_service("main", index, "main is ready", is_ready);
+        let node = [2, 1, 0].map(ready_on)[2].node.clone().unwrap();
+        self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
+    }
+
+    /// Stops the daemon of the node `index`, and starts it with other last `arguments`.
+    pub(crate) fn deploy(&mut self, index: usize, arguments: &[&str]) {
+        let name = self.name(index).to_owned();
+        self.cluster.stop(&name);
+        self.set_arguments(index, arguments);
+        self.cluster.node(&name).start();
+        self.cluster.node(&name).await_start();
     }
 
     /// Waits until `web` runs and all nodes could take it over. Returns the index of the node that

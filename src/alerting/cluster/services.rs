@@ -52,6 +52,8 @@ pub enum OutageCause {
     NoMaster,
     /// The master does not have the service's definition file.
     MissingFile,
+    /// The master was started without the program that other nodes have on their command line.
+    MissingProgram,
     /// The service has stopped, and the handover waits for another one. `advice` ends that wait.
     SlowHandover { advice: String },
     /// The cause is none of the above, or the service is running.
@@ -152,7 +154,8 @@ impl TrackedService {
                 OutageCause::Other | OutageCause::SlowHandover { .. } => self.sample.has_failed(),
                 OutageCause::Failure { .. }
                 | OutageCause::ProgramFailure { .. }
-                | OutageCause::MissingFile => false,
+                | OutageCause::MissingFile
+                | OutageCause::MissingProgram => false,
             },
             _ => false,
         }
@@ -337,6 +340,8 @@ fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
     let node = &roster.node;
     let repair = if service.cause == OutageCause::MissingFile {
         format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
+    } else if service.cause == OutageCause::MissingProgram {
+        format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
     } else {
         format!("run quorate service test {name} on {node}")
     };

@@ -3,9 +3,7 @@
 //! A log may contain secrets. The command therefore reads it with the permissions of the calling
 //! user, and the log never passes through the daemon.
 
-use std::path::Path;
-
-use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG};
+use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::Service;
 use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_node::runner::unit::Unit;
@@ -68,11 +66,7 @@ fn excerpts_with_parts(unit: Unit<'_>) -> String {
 /// Returns the last lines of the service runner's log. If the runner is not a system service,
 /// returns a hint on where to find its output.
 fn runner_excerpt(paths: &Paths) -> String {
-    // The service runner that the init system starts serves only the node in the system-wide
-    // node.yaml. So show its log only if this node uses that file.
-    if paths.config.path == Path::new(SYSTEM_CONFIG)
-        && let Some(InitService { init, .. }) = InitService::find(init_service::RUNNER)
-    {
+    if let Some(InitService { init, .. }) = init_service::runner_of(paths) {
         return excerpt(Unit { init, name: init_service::RUNNER });
     }
     "\nThe output of the steps is in the daemon's log, which goes to standard error.\n".to_owned()

@@ -26,6 +26,7 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use quorate_config::settings::main_service::NAME as MAIN;
 use quorate_config::settings::names;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
@@ -37,7 +38,7 @@ use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 
 use self::source::Source;
-use super::services::{self, FileBase, file_of, unchanged};
+use super::services::{self, FileBase, command_line, file_of, unchanged};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Services;
@@ -178,12 +179,20 @@ impl Pull<'_> {
             self.note_other_services(&selected, &names, console);
         }
 
+        let mut failures = FailureLog::default();
+        if command_line::defines(&self.status, MAIN) && selected.remove(MAIN) {
+            if named.contains(MAIN) {
+                failures.report(MAIN, &command_line::refusal_to_change(), console);
+            } else {
+                console.note(&format!("note: {}", command_line::EXPLANATION));
+            }
+        }
+
         self.note_invalid_files(master, console);
         self.warn_of_risks(&selected, console);
 
         // Removals come first: a new service may have the address or the unit of a removed one.
         let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
-        let mut failures = FailureLog::default();
         if let Err(failure) = self.remove(&removed, console) {
             failures.report(&removed.join(", "), &failure, console);
         }

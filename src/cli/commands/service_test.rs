@@ -22,7 +22,9 @@ use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
 use super::service_log;
-use super::services::{conflicts, examine, file_of, find, print_results, read, trial};
+use super::services::{
+    command_line, conflicts, examine, file_of, find, print_results, read, read_installed, trial,
+};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Services;
@@ -55,6 +57,7 @@ pub(super) const TEST: CommandSpec = CommandSpec {
         (1, "this node could not run the service, or the service is down"),
         (65, "the file is invalid; see the message"),
         (66, "there is no such service or file"),
+        (77, "another account can change the file"),
         (107, "the service may be running: see --force"),
     ],
     examples: "quorate service test web",
@@ -67,6 +70,15 @@ fn test(args: &mut Args) -> Parsed {
     let is_forced = args.has("force");
 
     action(move |paths, console| {
+        if let Some(status) = command_line::status_without_file(paths, &operand) {
+            if runs_steps {
+                let remedy = "To clear its failure on this node, restart the daemon";
+                let message = format!("{}. {remedy}", command_line::EXPLANATION);
+                return Err(Failure::new(Exit::NoInput, message));
+            }
+            return show_recorded_state(&status, &operand, console);
+        }
+
         // The operand is either the name of an installed service or the path of a file.
         let is_installed = service::is_name(&operand);
         let path = if is_installed { file_of(paths, &operand) } else { PathBuf::from(&operand) };
@@ -74,8 +86,9 @@ fn test(args: &mut Args) -> Parsed {
         // The service is named after its file. A placeholder is used if that is not a valid name.
         let name = path.file_stem().and_then(|it| it.to_str()).filter(|it| service::is_name(it));
         let name = name.unwrap_or("test");
-        let service = service::parse(name, &read(&path, &operand)?, &path.display().to_string())
-            .map_err(input::invalid)?;
+        let text = if is_installed { read_installed(paths, name)? } else { read(&path, &operand)? };
+        let service =
+            service::parse(name, &text, &path.display().to_string()).map_err(input::invalid)?;
 
         // The definition that this node currently has under that name, if any.
         let installed = input::read(&file_of(paths, name))
@@ -137,6 +150,27 @@ fn test(args: &mut Args) -> Parsed {
     })
 }
 
+/// Prints what the service runner has reported about the service `name`, which comes from a command
+/// line. Only the daemon knows that definition, so this command cannot try it.
+fn show_recorded_state(status: &StatusReport, name: &str, console: &mut Console<'_>) -> Outcome {
+    let node = &status.node;
+    let mut results: Vec<_> = failures(status, name).into_iter().map(TrialResult::Error).collect();
+    if results.is_empty() {
+        results.push(match own_entry(status, name).map(|own| &own.obstacle) {
+            Some(None) => TrialResult::Fine(format!("{node} is ready to run {name}")),
+            Some(Some(why)) => TrialResult::Error(format!("{node} cannot run {name}: {why}")),
+            None => TrialResult::Error(format!("{node} cannot become master")),
+        });
+    }
+
+    let is_fine = print_results(results.iter(), console)?;
+    console.print(&format!(
+        "\n{}.\nUnless it has `run.log`, its output is that of the daemon.\n",
+        command_line::EXPLANATION
+    ))?;
+    Ok(if is_fine { Exit::Done } else { Exit::No })
+}
+
 /// Returns this node's entry in the status of the service `name`.
 fn own_entry<'a>(status: &'a StatusReport, name: &str) -> Option<&'a ServiceNodeReport> {
     find(status, name)?.nodes.iter().find(|it| it.node == status.node)
@@ -189,10 +223,12 @@ fn failures(status: &StatusReport, name: &str) -> Vec<String> {
     }
 
     if let Some(last) = last_failure(status, name) {
-        found.push(format!(
-            "{}; after the repair, run quorate transfer {}",
-            last.message, status.node
-        ));
+        let next = if command_line::defines(status, name) {
+            "restart the daemon".to_owned()
+        } else {
+            format!("run quorate transfer {}", status.node)
+        };
+        found.push(format!("{}; after the repair, {next}", last.message));
     }
 
     // Add up to two reasons from this node's entry:

@@ -2,10 +2,12 @@
 //! `quorate_node` crate does the work and prints the result.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_config::settings::address::Address;
+use quorate_config::settings::main_service::MainDefinition;
 use quorate_config::wire::token::TokenFrom;
 use quorate_node::serve::{self, ServeOptions};
 use quorate_node::setup::init::{self, InitOptions};
@@ -14,7 +16,7 @@ use quorate_node::setup::serve_flags::ServeFlags;
 use quorate_node::setup::{founder, recovery};
 use quorate_system::failure::Exit;
 
-use crate::args::Args;
+use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Run;
 use crate::command::{Access, CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 use crate::start::{daemon_service, start};
@@ -164,6 +166,7 @@ fn join(args: &mut Args) -> Parsed {
 }
 
 pub(super) const SERVE: CommandSpec = CommandSpec {
+    operand: Operand::ManyThenProgram("KEY=VALUE", "CMD"),
     flags: &[
         option("name", "ID", "this node's name (default: the host name)"),
         option("id", "ID", "the same as --name"),
@@ -182,12 +185,16 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
         option("log-level", "SEVERITY", "error, warn, info, debug or trace"),
     ],
     about: "Runs the daemon in the foreground, and logs to standard error.\n\n\
+            CMD runs only on the master, as the service `main`, with the daemon's user,\n\
+            directory, variables and output. The keys are those of `service add`, such as\n\
+            stop=2m. To change either, restart each daemon. See leader-election.md.\n\n\
             - SIGTERM hands mastership over and exits. A second SIGTERM exits sooner.\n\
             - SIGINT does the same, and is meant for a restart.\n\
             - SIGHUP reloads node.yaml.\n\
             - SIGUSR1 logs the status.\n\n\
-            If the master has to clean up, and would lose its majority without this node,\n\
-            SIGTERM first waits for the master to stop. SIGINT does not wait.\n\n\
+            If the master has CMD or has to clean up, and would lose its majority without\n\
+            this node, SIGTERM first waits for the master to stop.\n\
+            SIGINT waits only on a node with CMD.\n\n\
             The HTTP server listens on 127.0.0.1:9902, or on `http` of node.yaml. /master\n\
             returns 200 on the master and 503 on other nodes, and / lists all paths. With\n\
             `acting_log: FILE` in node.yaml, the daemon records in FILE when it acts as\n\
@@ -199,7 +206,7 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
             $QUORATE_JOIN_FILE for --join-file. See from-flags.md.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),
-        (66, "there is no state yet: run `quorate init` or `quorate join`"),
+        (66, "CMD is missing; or there is no state yet: run `quorate init` or `join`"),
         (73, "the port is in use, or the socket cannot be created"),
         (74, "the disk failed"),
         (75, "another quorate uses this directory or this socket"),
@@ -208,7 +215,7 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
     ],
     access: Access::Daemon,
     examples: "quorate serve\n\
-               quorate serve --name a --peers a=10.0.0.1,b=10.0.0.2,c=10.0.0.3",
+               quorate serve --name a --peers a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 -- ./worker",
     ..spec("serve", Run, "run this node's daemon", serve)
 };
 
@@ -227,11 +234,36 @@ fn serve(args: &mut Args) -> Parsed {
         }
     }
 
+    let main = main_definition(args)?;
     action(|paths, _| {
         Ok(serve::serve(&ServeOptions {
             paths: paths.clone(),
             flags: ServeFlags::new(typed),
+            main,
             extensions: super::daemon_extensions(),
         }))
     })
+}
+
+/// Parses the `[KEY=VALUE...] -- CMD` of `serve`.
+fn main_definition(args: &mut Args) -> Result<Option<MainDefinition>, UsageError> {
+    let mut keys = Vec::new();
+    while let Some(key) = args.operand()? {
+        keys.push(key);
+    }
+
+    if args.program.is_empty() {
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        // The words are not quoted, because one may be a secret that has lost its flag.
+        let message = "unexpected argument: a program comes after `--`, and its keys before that, \
+                       as in quorate serve stop=2m -- ./worker";
+        return Err(args.error(message));
+    }
+
+    let words = std::mem::take(&mut args.program).into_iter().map(OsString::into_string);
+    let command = words.collect::<Result<_, _>>();
+    let command = command.map_err(|_| args.error("an argument of CMD is not valid UTF-8"))?;
+    MainDefinition::parse(&keys, command).map(Some).map_err(|why| args.error(why))
 }

@@ -72,7 +72,8 @@ impl Assessment<'_> {
         }
 
         if let Some(why) = &node.mistake {
-            let advice = format!("correct that file, then reload quorate on {}", node.node);
+            let repair = if node.is_from_command_line() { "remove" } else { "correct" };
+            let advice = format!("{repair} that file, then reload quorate on {}", node.node);
             self.add(subject.not_ready("file", why, &advice));
         }
         if let Some(obstacle) = self.obstacle(subject) {
@@ -82,8 +83,12 @@ impl Assessment<'_> {
             self.add(subject.other_definition().because(self.unreachable_finding(node)));
         }
         if let Some(why) = &node.probe_limit {
-            let advice =
-                format!("remove the cause, or change that probe in services/{}.yaml", service.name);
+            let place = if node.is_from_command_line() {
+                "the command line of quorate serve".to_owned()
+            } else {
+                format!("services/{}.yaml", service.name)
+            };
+            let advice = format!("remove the cause, or change that probe in {place}");
             self.add(subject.not_ready(PROBE, why, &advice));
         }
         // `node.failure` describes a failed `stop` or `backup` step. Report it, unless it equals
@@ -267,7 +272,7 @@ impl Assessment<'_> {
             return Some(Finding::expected(Code::ServiceDown, why, advice));
         }
 
-        let advice = advice_for_wait(service)
+        let advice = advice_for_wait(service, &self.status.services)
             .unwrap_or_else(|| format!("run quorate service test {name} on {place}"));
         Some(Finding::outage(Code::ServiceDown, why, advice).with_failure(service.failure()))
     }
@@ -297,6 +302,14 @@ impl ServiceOnNode<'_> {
 
     /// Returns the finding for a node that lacks the service file.
     fn missing_file(self, why: &str) -> Finding {
+        if self.service.is_from_command_line() {
+            let advice = format!(
+                "restart quorate serve on {} with `-- CMD`, or on every node without it",
+                self.node.node
+            );
+            return self.not_ready(DEFINITION, why, &advice);
+        }
+
         let mut advice = self.command("pull");
 
         // If `service.node` is `None`, the master lacks the file too. An operator may have deleted
@@ -423,10 +436,15 @@ impl ServiceOnNode<'_> {
     }
 }
 
-/// Returns how to end the wait, if `service` is waiting for another service to stop.
-pub fn advice_for_wait(service: &ServiceReport) -> Option<String> {
+/// Returns how to end the wait, if `service` is waiting for another of `all` services to stop.
+pub fn advice_for_wait(service: &ServiceReport, all: &[ServiceReport]) -> Option<String> {
     let awaited = service.waits_for.first()?;
     let node = service.node.as_ref()?;
+
+    let awaited_on_node = all.iter().find(|it| it.name == *awaited).and_then(|it| it.on(node));
+    if awaited_on_node.is_some_and(ServiceNodeReport::is_from_command_line) {
+        return Some(format!("let {awaited} finish, or kill its program on {node}"));
+    }
     Some(format!(
         "let {awaited} finish; or kill it with quorate service set {awaited} stop=1s on {node}, \
          then undo that with quorate service set {awaited} --force on another node"

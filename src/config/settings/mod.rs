@@ -29,6 +29,7 @@ pub mod assignment;
 mod merge;
 pub mod destination;
 pub mod service_edit;
+pub mod main_service;
 pub mod spans;
 pub mod masks;
 pub mod redact;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use log::LevelFilter;
 use quorate_protocol::types::NodeId;
+use quorate_system::trusted_path::volume::SharedTop;
 
 use super::address::Address;
 use super::cluster::named;
@@ -112,6 +113,12 @@ impl LogFormat {
 }
 
 impl NodeSettings {
+    /// Returns whether the node's files may lie on a volume whose top other accounts can change.
+    /// `may_move` marks a node that runs in a container.
+    pub fn shared_top(&self) -> SharedTop {
+        if self.may_move { SharedTop::Accepted } else { SharedTop::Refused }
+    }
+
     /// Returns every program that node.yaml names, as (key, path of the program).
     pub fn programs(&self) -> impl Iterator<Item = (String, &str)> {
         let mut programs = Vec::new();

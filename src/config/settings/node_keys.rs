@@ -272,7 +272,7 @@ pub(super) const KEYS: [NodeKey; 17] = [
             "may_move",
             "With `true` the state directory may move between machines, for example as the volume \
              of a container; it must never be in use in two places. Otherwise a node whose machine \
-             has changed does not start.",
+             has changed does not start. The top of that volume may then be writable by others.",
         ),
         read: |field, node| field.switch().map(|may_move| node.may_move = may_move),
         write: |node| Some(format!("may_move: {}", node.may_move)),

@@ -47,7 +47,7 @@ const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 pub const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
-            service add` writes it. The file must be writable by root only. A command may name \
+            service add` writes it. No other account may be able to change the file. A command may name \
             `quorate` without a path, which runs the service runner's own program. See services.md.",
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
               run: {unit: nginx}\n\

@@ -41,7 +41,8 @@ keys! {
 
 pub(super) fn read(step: &Table<'_>) -> Result<(ProgramSetup, StopRequest), ConfigError> {
     let ProgramKeys { dir, env, env_file, log, signal, signal_to } = ProgramKeys::read(step)?;
-    Ok((ProgramSetup { dir, env, env_file, log }, StopRequest { signal, to: signal_to }))
+    let setup = ProgramSetup { dir, env, env_file, log, is_from_command_line: false };
+    Ok((setup, StopRequest { signal, to: signal_to }))
 }
 
 /// Rejects these keys in a script step. Its output appears in the status, and its `stop` has to

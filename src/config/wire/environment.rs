@@ -59,6 +59,19 @@ pub const RESIDENT: &str = "QUORATE_RESIDENT";
 /// quorate's environment is started without this variable.
 pub const SECRET: &str = "QUORATE_SECRET";
 
+/// The variables of the daemon that the program of `quorate serve -- CMD` does not inherit: those
+/// that admit a node to the cluster, and those with which systemd addresses the daemon
+/// (sd_notify(3), sd_watchdog_enabled(3)).
+pub const DAEMON_ONLY: [&str; 7] = [
+    SECRET,
+    "QUORATE_SECRET_FILE",
+    "QUORATE_JOIN",
+    "QUORATE_JOIN_FILE",
+    "NOTIFY_SOCKET",
+    "WATCHDOG_PID",
+    "WATCHDOG_USEC",
+];
+
 /// The names of the variables that hooks get, in display order.
 pub const NAMES: [&str; 17] = [
     EVENT,

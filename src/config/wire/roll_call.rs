@@ -77,19 +77,28 @@ impl Prover {
 
 /// The secret that the nodes of `--peers` share. Debug output hides it.
 #[derive(Clone)]
-pub struct FoundingSecret(hmac::Key);
+pub struct FoundingSecret {
+    key: hmac::Key,
+    /// The length of the secret in bytes.
+    length: usize,
+}
 
 impl FoundingSecret {
     /// Returns `None` if `text`, without the white space around it, is too short.
     pub fn new(text: &str) -> Option<Self> {
         let text = text.trim();
         let is_long_enough = text.chars().count() >= SECRET_MIN;
-        is_long_enough.then(|| Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
+        is_long_enough.then(|| Self::of(text.as_bytes()))
     }
 
-    /// Returns whether `text` is this secret.
-    pub fn is(&self, text: &str) -> bool {
-        Self::new(text).is_some_and(|other| other.derive::<32>(b"") == self.derive(b""))
+    fn of(bytes: &[u8]) -> Self {
+        Self { key: hmac::Key::new(hmac::HMAC_SHA256, bytes), length: bytes.len() }
+    }
+
+    /// Returns whether this secret is a part of `text`.
+    pub fn is_in(&self, text: &str) -> bool {
+        let own = self.derive::<32>(b"");
+        text.as_bytes().windows(self.length).any(|part| Self::of(part).derive(b"") == own)
     }
 
     pub fn prove(&self, prover: Prover, session: &SessionNumber) -> Hash {
@@ -98,7 +107,7 @@ impl FoundingSecret {
 
     /// Verifies `proof` in constant time.
     pub fn is_proved_by(&self, proof: &Hash, prover: Prover, session: &SessionNumber) -> bool {
-        hmac::verify(&self.0, &prover.message(session), &proof.0).is_ok()
+        hmac::verify(&self.key, &prover.message(session), &proof.0).is_ok()
     }
 
     /// Returns the token with which `node` joins the cluster of `config`. The token is derived
@@ -111,7 +120,7 @@ impl FoundingSecret {
 
     /// Returns the first `N` bytes of the HMAC of `message`.
     fn derive<const N: usize>(&self, message: &[u8]) -> [u8; N] {
-        *hmac::sign(&self.0, message).as_ref().first_chunk().expect("at most 32 bytes are needed")
+        *hmac::sign(&self.key, message).as_ref().first_chunk().expect("at most 32 bytes are needed")
     }
 }
 

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::settings::main_service::COMMAND_LINE;
 use crate::wire::run_session::MomentReport;
 use crate::wire::service_failure::ServiceFailure;
 pub use quorate_protocol::runner::messages::{
@@ -274,7 +275,7 @@ impl ServiceRecord {
     pub fn is_outdated(&self, name: &str, service: &LocalService) -> bool {
         let Some(wanted) = self.wanted.get(name) else { return false };
         let (Some(wanted), Some(own)) = (&wanted.digest, &service.digest) else { return false };
-        wanted != own
+        differs(own, wanted)
     }
 
     /// Whether `quorate service pull` would overwrite a local change in `service`, a node's copy of
@@ -283,8 +284,20 @@ impl ServiceRecord {
     pub fn conflicts(&self, name: &str, service: &LocalService) -> bool {
         let Some(wanted) = self.wanted.get(name) else { return false };
         let Some(own) = &service.digest else { return false };
-        wanted.digest.as_ref() != Some(own) && !wanted.replaced.contains(own)
+        let is_other = wanted.digest.as_ref().is_none_or(|wanted| differs(own, wanted));
+        is_other && !wanted.replaced.contains(own)
     }
+}
+
+/// Returns whether two definitions of a service differ, given their digests. Only service files are
+/// compared (R302).
+pub fn differs(one: &str, other: &str) -> bool {
+    one != other && one != COMMAND_LINE && other != COMMAND_LINE
+}
+
+/// Returns whether `digest` stands for a definition from the command line of `quorate serve`.
+pub fn is_command_line(digest: Option<&String>) -> bool {
+    digest.is_some_and(|it| it == COMMAND_LINE)
 }
 
 /// A service in the cluster.
@@ -333,7 +346,8 @@ pub struct ServiceNodeReport {
     pub node: String,
     /// The state that the node last reported; null if the node lacks the service.
     pub state: Option<ServiceState>,
-    /// The digest of the node's service definition; null if the node has no valid definition.
+    /// The digest of the node's service definition, or `command-line` for that of `serve -- CMD`;
+    /// null if the node has no valid definition.
     pub digest: Option<String>,
     /// Whether the node's service file differs from the version that all nodes should have. If the
     /// cluster has not recorded such a version, the file is compared with the master's.
@@ -408,7 +422,21 @@ pub enum ServiceProblem {
     CannotRun,
 }
 
+impl ServiceNodeReport {
+    /// Returns whether the node's command line defines the service.
+    pub fn is_from_command_line(&self) -> bool {
+        is_command_line(self.digest.as_ref())
+    }
+}
+
 impl ServiceReport {
+    /// Returns whether command lines define the service, and no node has a valid file for it.
+    pub fn is_from_command_line(&self) -> bool {
+        let defined = self.nodes.iter().filter(|node| node.digest.is_some());
+        let (lines, files): (Vec<_>, Vec<_>) = defined.partition(|it| it.is_from_command_line());
+        !lines.is_empty() && files.is_empty()
+    }
+
     /// Returns the state of the service on `node`.
     pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
         self.nodes.iter().find(|report| report.node == node)

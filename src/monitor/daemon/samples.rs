@@ -286,7 +286,7 @@ pub fn service_samples(
 
     let mut samples = Vec::new();
     for service in services {
-        let mut sample = service_sample(service, maintenance);
+        let mut sample = service_sample(service, services, maintenance);
         let has_failed = service.on_master().is_some_and(|it| it.has_failed_before_stop);
         if sample.condition == ServiceCondition::Stopping && is_in_time && !has_failed {
             sample.condition = if service.waits_for.is_empty() {
@@ -312,9 +312,13 @@ fn long_overrun(service: &ServiceReport) -> Option<String> {
     })
 }
 
-/// Returns the condition of `service`. `maintenance` is the cluster's maintenance mode, if it is
-/// on.
-pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -> ServiceSample {
+/// Returns the condition of `service`, which is one of `all` services. `maintenance` is the
+/// cluster's maintenance mode, if it is on.
+pub fn service_sample(
+    service: &ServiceReport,
+    all: &[ServiceReport],
+    maintenance: Option<&Override>,
+) -> ServiceSample {
     let is_suspended = maintenance.is_some_and(|it| it.stops);
     // An idle service normally has a `reason` that says why it is not running. Without one, it is
     // merely waiting for a new master to start it. That is not reported as an outage, because the
@@ -336,11 +340,15 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
     };
     let overrun = if maintenance.is_none() { long_overrun(service) } else { None };
     let condition = overrun.map_or(condition, ServiceCondition::Overrun);
-    ServiceSample { name: service.name.as_str().into(), condition, cause: outage_cause(service) }
+    ServiceSample {
+        name: service.name.as_str().into(),
+        condition,
+        cause: outage_cause(service, all),
+    }
 }
 
-fn outage_cause(service: &ServiceReport) -> OutageCause {
-    if let Some(advice) = advice_for_wait(service) {
+fn outage_cause(service: &ServiceReport, all: &[ServiceReport]) -> OutageCause {
+    if let Some(advice) = advice_for_wait(service, all) {
         return OutageCause::SlowHandover { advice };
     }
 
@@ -351,6 +359,7 @@ fn outage_cause(service: &ServiceReport) -> OutageCause {
             OutageCause::Failure { master: master.as_str().into() }
         }
         Some(_) => OutageCause::Other,
+        None if is_missing && service.is_from_command_line() => OutageCause::MissingProgram,
         None if is_missing => OutageCause::MissingFile,
         None => OutageCause::NoMaster,
     }

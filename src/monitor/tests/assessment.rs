@@ -972,11 +972,11 @@ fn a_title_is_the_message_without_its_details() {
 fn an_idle_service_on_the_master_counts_as_starting_unless_its_start_is_blocked() {
     let mut web = Scene::changed(|_| {}).status.services.remove(0);
     web.state = ServiceState::Idle;
-    assert_eq!(service_sample(&web, None).condition, ServiceCondition::Starting);
+    assert_eq!(service_sample(&web, &[], None).condition, ServiceCondition::Starting);
 
     web.reason = Some("its file has a mistake".into());
     let down = ServiceCondition::Down("it runs nowhere: its file has a mistake".into());
-    assert_eq!(service_sample(&web, None).condition, down);
+    assert_eq!(service_sample(&web, &[], None).condition, down);
 }
 
 /// R300

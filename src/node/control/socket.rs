@@ -12,12 +12,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use log::Level;
+use quorate_system::atomic_file::folder_of;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, Waker, wait_with_waker};
 use quorate_system::thread::lock;
+use quorate_system::trusted_path::Owners;
+use quorate_system::trusted_path::volume::{self, SharedTop};
 use quorate_system::users;
-use rustix::fs::Gid;
+use rustix::fs::{Gid, Mode};
+use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use rustix::process::{getegid, geteuid};
 
 use crate::events::logger::repeated;
@@ -45,6 +49,8 @@ enum SocketAccess {
     Owner,
     /// Root, the daemon's own user, and the members of the group with this id.
     Group(u32),
+    /// The same as `Owner`, for a socket at the top of a volume that others can change (R303).
+    OwnerOnSharedTop,
 }
 
 /// The daemon's listening control socket.
@@ -76,7 +82,8 @@ impl Bound {
 }
 
 impl ControlSocket {
-    /// Creates the control socket at `path`.
+    /// Creates the control socket at `path`. `top` says whether its directory may be the top of a
+    /// volume that others can change.
     ///
     /// The socket is created under a temporary name, and is renamed once its permissions are set.
     /// So no client can connect before the permissions apply. The rename also replaces a stale
@@ -85,9 +92,10 @@ impl ControlSocket {
     /// # Errors
     /// Fails if another daemon is listening at `path`, if `path` is not a socket, or if a system
     /// call fails. In all these cases, an existing file is left in place.
-    pub fn bind(path: &Path) -> Result<Self, Failure> {
+    pub fn bind(path: &Path, top: SharedTop) -> Result<Self, Failure> {
         check_length(path)?;
-        let access = access();
+        let is_accepted = top == SharedTop::Accepted && is_on_shared_top(path);
+        let access = if is_accepted { SocketAccess::OwnerOnSharedTop } else { access() };
         let bound = Mutex::new(create_socket(path, access)?);
         let waker = Waker::new().map_err(|error| cannot_make(path, &error))?;
         Ok(Self { bound, waker, path: path.to_owned(), access })
@@ -184,7 +192,7 @@ impl ControlSocket {
         match self.access {
             // The kernel has already checked the file permissions when the client connected.
             SocketAccess::Group(_) => Ok(true),
-            SocketAccess::Owner => {
+            SocketAccess::Owner | SocketAccess::OwnerOnSharedTop => {
                 let user = Credentials::of_peer(stream)?.user;
                 Ok(user == 0 || user == rustix::process::geteuid().as_raw())
             }
@@ -209,20 +217,44 @@ impl ControlSocket {
 
 /// Binds a socket under a temporary name, sets its permissions, and renames it to `path`.
 fn create_socket(path: &Path, access: SocketAccess) -> Result<Bound, Failure> {
-    make_parent(path, access)?;
+    if access != SocketAccess::OwnerOnSharedTop {
+        make_parent(path, access)?;
+    }
     check_free(path)?;
 
     let unfinished = PathBuf::from(format!("{}{UNFINISHED}", path.display()));
     let to_failure = |error: io::Error| cannot_make(path, &error);
     remove_if_there(&unfinished).map_err(to_failure)?;
-    let listener = UnixListener::bind(&unfinished).map_err(to_failure)?;
-    listener.set_nonblocking(true).map_err(to_failure)?;
+    let listener = listen_privately(&unfinished).map_err(to_failure)?;
     set_access(&unfinished, access, 0o600, 0o660).map_err(to_failure)?;
 
     let metadata = fs::metadata(&unfinished).map_err(to_failure)?;
     fs::rename(&unfinished, path).map_err(to_failure)?;
     let device_and_inode = (metadata.dev(), metadata.ino());
     Ok(Bound { listener: Arc::new(listener), device_and_inode, is_removed: false })
+}
+
+/// Returns whether the directory of the socket at `path` is the top of a volume, and would be
+/// refused because others can change it.
+fn is_on_shared_top(path: &Path) -> bool {
+    let directory = folder_of(path);
+    let is_top = volume::shared_top_of(directory, Owners::of_this_process())
+        .is_some_and(|top| std::path::absolute(directory).is_ok_and(|it| it == top));
+    is_top && fs::metadata(directory).is_ok_and(|it| check_parent(directory, &it).is_err())
+}
+
+/// Listens at `path`, without blocking, on a socket file that has the mode 0600 from its creation.
+fn listen_privately(path: &Path) -> io::Result<UnixListener> {
+    /// The kernel takes a negative length of the queue for its maximum (net/socket.c).
+    const LONGEST_QUEUE: i32 = -1;
+
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+    // The file gets the mode of the socket, less the umask (net/unix/af_unix.c).
+    rustix::fs::fchmod(&socket, Mode::RUSR | Mode::WUSR)?;
+    net::bind(&socket, &SocketAddrUnix::new(path)?)?;
+    net::listen(&socket, LONGEST_QUEUE)?;
+    Ok(socket.into())
 }
 
 fn cannot_make(path: &Path, error: &io::Error) -> Failure {
@@ -249,10 +281,7 @@ pub(crate) fn check_length(path: &Path) -> Result<(), Failure> {
 /// The directory is rejected if another user owns it or can write to it, because that user could
 /// replace the socket. A symbolic link is followed only if no other user could have created it.
 fn make_parent(path: &Path, access: SocketAccess) -> Result<(), Failure> {
-    let parent = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        Some(_) | None => Path::new("."),
-    };
+    let parent = folder_of(path);
     let to_failure = |error: io::Error| {
         let what = format!("cannot create {} for the control socket", parent.display());
         Failure::of_system(Exit::CannotCreate, &what, &error)
@@ -347,6 +376,8 @@ fn set_access(
 ) -> io::Result<()> {
     let mode = match access {
         SocketAccess::Owner => owner_mode,
+        // Another account may have replaced `path` by a link to any file, so nothing is changed.
+        SocketAccess::OwnerOnSharedTop => return Ok(()),
         SocketAccess::Group(group) => {
             rustix::fs::chown(path, None, Some(Gid::from_raw(group)))?;
             group_mode

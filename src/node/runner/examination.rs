@@ -181,7 +181,8 @@ fn defect_of_step(step: &Step, is_excused: &dyn Fn(&str) -> bool) -> Option<Stri
     match step {
         Step::Unit { name, .. } => defect_of_unit(name, is_excused),
         Step::Command { command, user, setup, .. } => {
-            if let Some(defect) = defect_of_program(command, user.as_deref()) {
+            let program = Program { setup: Some(setup), ..Program::of(command, user.as_deref()) };
+            if let Err(defect) = program.check() {
                 return if is_excused(&command[0]) { None } else { Some(defect) };
             }
 
@@ -326,11 +327,12 @@ pub(super) fn examine(
 }
 
 /// Checks a program and its user, and then the directory, variables and log of a `command` step.
-fn examine_program(&Program { path, user, setup }: &Program<'_>) -> Vec<TrialResult> {
-    if let Err(why) = check_program(path, user) {
+fn examine_program(program: &Program<'_>) -> Vec<TrialResult> {
+    if let Err(why) = program.check() {
         return vec![TrialResult::Error(why)];
     }
 
+    let &Program { path, user, setup } = program;
     let mut results = vec![TrialResult::Fine(path.to_owned())];
     match setup.map(|setup| program::rehearse(user, path, setup)) {
         Some(Ok(warnings)) => results.extend(warnings.into_iter().map(TrialResult::Warning)),
@@ -373,6 +375,23 @@ struct Program<'a> {
 impl<'a> Program<'a> {
     fn of(argv: &'a [String], user: Option<&'a str>) -> Self {
         Self { path: &argv[0], user, setup: None }
+    }
+
+    /// Checks that the user exists, that this process can switch to that user, and that the program
+    /// is safe to run as that user. Without a user, the program runs as this process's user.
+    fn check(&self) -> Result<(), String> {
+        let mut owners = Owners::of_this_process();
+        if let Some(user) = self.user {
+            let account = program::account(&users::read("/etc/passwd"), user)?;
+            if !account.is_available() {
+                let name = program_name(self.path);
+                return Err(format!("only root can run {name} as another user"));
+            }
+            owners = program::owners_for(account.uid);
+        }
+
+        let is_from_command_line = self.setup.is_some_and(|setup| setup.is_from_command_line);
+        program::trusted(self.path, if is_from_command_line { Owners::Anyone } else { owners })
     }
 }
 
@@ -514,16 +533,7 @@ fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
     units
 }
 
-/// Checks that `user` exists, that this process can switch to that user, and that `program` is safe
-/// to run as that user. Without a `user`, the program runs as this process's user.
+/// Checks that `user` exists, and that this process can safely run `program` as that user.
 pub(super) fn check_program(program: &str, user: Option<&str>) -> Result<(), String> {
-    let Some(user) = user else {
-        return program::trusted(program, Owners::of_this_process());
-    };
-
-    let account = program::account(&users::read("/etc/passwd"), user)?;
-    if !account.is_available() {
-        return Err(format!("only root can run {} as another user", program_name(program)));
-    }
-    program::trusted(program, program::owners_for(account.uid))
+    Program { path: program, user, setup: None }.check()
 }

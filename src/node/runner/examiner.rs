@@ -28,7 +28,7 @@ use quorate_system::thread::{lock, spawn};
 
 use crate::probes::schedule;
 use crate::runner::examination::{self, InForce};
-use crate::runner::files::{self, FileLocations};
+use crate::runner::files::{self, ServiceSources};
 use crate::runner::outside_view;
 
 /// The normal interval between two examinations.
@@ -79,7 +79,7 @@ pub(super) struct Examiner {
 
 impl Examiner {
     /// Starts the thread. It triggers `waker` whenever the results change.
-    pub(super) fn start(places: FileLocations, waker: Arc<Waker>) -> io::Result<Self> {
+    pub(super) fn start(sources: ServiceSources, waker: Arc<Waker>) -> io::Result<Self> {
         let shared = Arc::<Mutex<Shared>>::default();
         let (requests, received) = bounded(1);
 
@@ -88,7 +88,7 @@ impl Examiner {
             child_limits::restore_priority();
             let mut last = RunnerExamination::default();
             schedule::repeat(&received, || {
-                examine_again(&thread_state, &places, &mut last, &waker)
+                examine_again(&thread_state, &sources, &mut last, &waker)
             });
         })?;
 
@@ -180,7 +180,7 @@ impl Subject {
         self.all_running().find(|service| service.name == name)
     }
 
-    fn examine(&self, places: &FileLocations) -> RunnerExamination {
+    fn examine(&self, sources: &ServiceSources) -> RunnerExamination {
         let named_defect = |service: &Service| {
             let why = examination::defect(service)?;
             Some((service.name.clone(), one_line(&why, TEXT_BYTES_MAX)))
@@ -192,7 +192,7 @@ impl Subject {
 
         RunnerExamination {
             defects: self.all_running().filter_map(named_defect).collect(),
-            unloaded: self.unloaded_files(places),
+            unloaded: self.unloaded_files(sources),
             answers,
             network_error,
             is_overdue: false,
@@ -214,17 +214,17 @@ impl Subject {
     /// Returns the services whose file on disk differs from the loaded definition, by name. Each
     /// value is the error that a reload would report for the file, or `None` if the changed file is
     /// valid.
-    fn unloaded_files(&self, places: &FileLocations) -> BTreeMap<String, Option<String>> {
+    fn unloaded_files(&self, sources: &ServiceSources) -> BTreeMap<String, Option<String>> {
         let InForce { services, .. } = &self.in_force;
         let all_with_error = |why: &str| -> BTreeMap<_, _> {
             services.iter().map(|service| (service.name.clone(), Some(why.to_owned()))).collect()
         };
 
-        let mut files = match files::load(&places.services, places.node_has_position) {
+        let mut files = match files::load(sources) {
             Ok(files) => files,
             Err(why) => return all_with_error(&why),
         };
-        examination::hold_back(&mut files, &self.in_force, &places.services);
+        examination::hold_back(&mut files, &self.in_force, &sources.directory);
 
         // Start with the error "the file is gone" for every loaded service. The loop removes or
         // replaces that entry for each file that exists.
@@ -246,7 +246,7 @@ impl Subject {
 /// the previous examination, whose results are in `last`, has produced it too.
 fn examine_again(
     shared: &Mutex<Shared>,
-    places: &FileLocations,
+    sources: &ServiceSources,
     last: &mut RunnerExamination,
     waker: &Waker,
 ) -> Duration {
@@ -260,7 +260,7 @@ fn examine_again(
     let subject = state.subject.clone();
     drop(state);
 
-    let found = subject.examine(places);
+    let found = subject.examine(sources);
 
     let mut state = lock(shared);
     state.overdue = None;

@@ -9,12 +9,15 @@ use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::Level;
+use quorate_config::settings::main_service;
 use quorate_config::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
+use quorate_system::atomic_file;
 use quorate_system::init::Init;
 use quorate_system::poll::Waker;
 use quorate_system::routes::{self, Gateway};
 use quorate_system::thread::spawn;
-use quorate_system::{atomic_file, trusted_path};
+use quorate_system::trusted_path::Owners;
+use quorate_system::trusted_path::volume::{self, SharedTop};
 
 use crate::events::logger::repeated;
 use crate::runner::examination::{self, InForce};
@@ -49,16 +52,25 @@ pub(super) enum FileResult {
     Stored(Applied, Result<(), String>),
 }
 
-/// The locations of the runner's files.
+/// Where the definitions of a node's services come from.
 #[derive(Clone, Debug)]
-pub(super) struct FileLocations {
+pub(super) struct ServiceSources {
     /// The directory with the service files.
-    pub(super) services: PathBuf,
-    /// The runner's state directory. It contains the file that lists what to clean up after a
-    /// crash.
-    pub(super) state: PathBuf,
+    pub(super) directory: PathBuf,
+    pub(super) top: SharedTop,
     /// Whether node.yaml has a `position` command. If so, no service may have one.
     pub(super) node_has_position: bool,
+    /// The service of the daemon's command line.
+    pub(super) main: Option<Service>,
+}
+
+impl ServiceSources {
+    /// Returns sources for a command that only inspects the files in `directory`, and runs none of
+    /// them. A file is then loaded even if node.yaml would rule it out.
+    pub(super) fn to_inspect(directory: &Path) -> Self {
+        let directory = directory.to_owned();
+        Self { directory, top: SharedTop::Accepted, node_has_position: false, main: None }
+    }
 }
 
 /// The handle of the thread that accesses the files. The thread performs one job at a time.
@@ -69,14 +81,17 @@ pub(super) struct FileThread {
 }
 
 impl FileThread {
-    pub(super) fn start(places: FileLocations, waker: Arc<Waker>) -> io::Result<Self> {
+    pub(super) fn start(
+        sources: ServiceSources,
+        mut record: RecordFile,
+        waker: Arc<Waker>,
+    ) -> io::Result<Self> {
         let (jobs, queue) = bounded(1);
         let (done, results) = bounded(1);
 
         spawn("files", move || {
-            let mut record = RecordFile::new(places.state.clone());
             for job in queue {
-                if done.send(perform(job, &places, &mut record)).is_ok() {
+                if done.send(perform(job, &sources, &mut record)).is_ok() {
                     waker.wake();
                 }
             }
@@ -95,7 +110,7 @@ impl FileThread {
     }
 }
 
-fn perform(job: FileJob, places: &FileLocations, record: &mut RecordFile) -> FileResult {
+fn perform(job: FileJob, sources: &ServiceSources, record: &mut RecordFile) -> FileResult {
     match job {
         FileJob::Store(applied) => {
             let outcome = record.write(&applied);
@@ -103,11 +118,10 @@ fn perform(job: FileJob, places: &FileLocations, record: &mut RecordFile) -> Fil
         }
         FileJob::Load(in_force) => {
             let mut texts = Texts::new();
-            let mut definitions =
-                load_with_texts(&places.services, places.node_has_position, &mut texts);
+            let mut definitions = load_with_texts(sources, &mut texts);
 
             if let (Ok(definitions), Some(in_force)) = (&mut definitions, &in_force) {
-                examination::hold_back(definitions, in_force, &places.services);
+                examination::hold_back(definitions, in_force, &sources.directory);
             }
 
             if let (Ok(definitions), Ok(runner_unit)) = (&definitions, std::env::var(UNIT_VARIABLE))
@@ -170,46 +184,63 @@ pub fn path_of(directory: &Path, name: &str) -> PathBuf {
     }
 }
 
-/// Reads and parses all service files in `directory`.
-///
-/// A node can have only one `position` command. `node_has_position` says that node.yaml already
-/// defines it, in which case a service file that defines one is invalid.
-pub(super) fn load(directory: &Path, node_has_position: bool) -> Result<Definitions, String> {
-    load_with_texts(directory, node_has_position, &mut Texts::new())
+/// Fails if `directory` has a file for the service that the command line defines.
+pub(crate) fn refuse_main_file(directory: &Path) -> Result<(), String> {
+    let path = path_of(directory, main_service::NAME);
+    if path.symlink_metadata().is_err() {
+        return Ok(());
+    }
+
+    Err(format!(
+        "both {} and the command line define the service main: delete or rename that file, or \
+         leave out `-- CMD`",
+        path.display()
+    ))
 }
 
-/// Reads and parses all service files in `directory`, and stores their texts in `texts`.
-fn load_with_texts(
-    directory: &Path,
-    node_has_position: bool,
-    texts: &mut Texts,
-) -> Result<Definitions, String> {
-    let names = names(directory)
-        .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
+/// Returns the definitions of all services.
+pub(super) fn load(sources: &ServiceSources) -> Result<Definitions, String> {
+    load_with_texts(sources, &mut Texts::new())
+}
 
-    // A node can have only one `position` command. The first file that defines one wins, and any
-    // later file with one is rejected.
-    let mut file_with_position = node_has_position.then(|| "node.yaml".to_owned());
+/// Returns the definitions of all services, and stores the texts of their files in `texts`.
+fn load_with_texts(sources: &ServiceSources, texts: &mut Texts) -> Result<Definitions, String> {
+    let directory = &sources.directory;
+    let mut names = names(directory)
+        .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
+    names.extend(sources.main.iter().map(|main| main.name.clone()));
+
+    // A node can have only one `position` command. The first service that defines one wins, and any
+    // later service with one is rejected.
+    let mut origin_of_position = sources.node_has_position.then(|| "node.yaml".to_owned());
     let mut definitions = Definitions::new();
     for name in names {
-        let path = path_of(directory, &name);
-        let service = read(&name, &path, texts).and_then(|service| {
-            let path = path.display();
-            if definitions.len() >= SERVICES_MAX {
-                return Err(format!("{path}: a node can have at most {SERVICES_MAX} services"));
+        let (origin, service) = match sources.main.as_ref().filter(|main| main.name == name) {
+            Some(main) => {
+                ("the command line".to_owned(), refuse_main_file(directory).map(|()| main.clone()))
             }
-            if let Some(other) = &file_with_position
+            None => {
+                let path = path_of(directory, &name);
+                (path.display().to_string(), read(&name, &path, sources.top, texts))
+            }
+        };
+
+        let service = service.and_then(|service| {
+            if definitions.len() >= SERVICES_MAX {
+                return Err(format!("{origin}: a node can have at most {SERVICES_MAX} services"));
+            }
+            if let Some(other) = &origin_of_position
                 && service.position.is_some()
             {
                 return Err(format!(
-                    "{path}: {other} has a `position` too, and a node has only one: remove one"
+                    "{origin}: {other} has a `position` too, and a node has only one: remove one"
                 ));
             }
             Ok(service)
         });
 
         if service.as_ref().is_ok_and(|service| service.position.is_some()) {
-            file_with_position = Some(format!("{name}.yaml"));
+            origin_of_position = origin.rsplit('/').next().map(str::to_owned);
         }
         definitions.insert(name, service);
     }
@@ -218,12 +249,13 @@ fn load_with_texts(
 }
 
 /// Reads and parses the file of the service `name`, and stores its text in `texts`.
-fn read(name: &str, path: &Path, texts: &mut Texts) -> Result<Service, String> {
+fn read(name: &str, path: &Path, top: SharedTop, texts: &mut Texts) -> Result<Service, String> {
     let file = path.display().to_string();
-    trusted_path::check_owners(path).map_err(|why| format!("{file} is not used: {why}"))?;
+    let opened = volume::open(path, Owners::of_this_process(), top)
+        .map_err(|why| format!("{file} is not used: {why}"))?;
 
-    let text = config_files::read_if_there(path).map_err(|failure| failure.message)?;
-    let text = texts.entry(name.to_owned()).or_insert(text.unwrap_or_default());
+    let text = config_files::text_of(opened, &file).map_err(|failure| failure.message)?;
+    let text = texts.entry(name.to_owned()).or_insert(text);
     service::parse(name, text, &file).map_err(|problem| service::public_error(name, text, &problem))
 }
 

@@ -15,8 +15,9 @@
 
 use std::io;
 use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use log::Level;
@@ -32,7 +33,10 @@ use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::is_by_our_clocks;
 use quorate_system::clock;
+use quorate_system::peer_credentials::Credentials;
+use quorate_system::trusted_path::{Owners, volume};
 use rustix::event::{PollFd, PollFlags, poll};
+use rustix::process::geteuid;
 use rustix::time::Timespec;
 use serde::Serialize;
 
@@ -187,6 +191,7 @@ impl DaemonLink {
     /// Opens a connection to the daemon, and sends `request` as its first frame.
     fn open(&self, request: &Request) -> io::Result<UnixStream> {
         let mut stream = UnixStream::connect(&self.socket)?;
+        refuse_impostor(&stream, &self.socket)?;
         stream.set_read_timeout(Some(FRAME_WITHIN))?;
         stream.set_write_timeout(Some(FRAME_WITHIN))?;
         control_frame::write(&mut stream, request).map_err(io::Error::other)?;
@@ -273,6 +278,23 @@ impl DaemonLink {
     fn retry(&mut self, now: Moment) {
         let delay = (now.waited_since(self.lost_at) / 10).clamp(RETRY_MIN, RETRY_MAX);
         self.next_attempt = Some(now.after(delay));
+    }
+}
+
+/// Fails if `socket` lies on a volume that others can change, and one of them listens there. Such a
+/// server could grant leases, and so make the services run (R303).
+fn refuse_impostor(stream: &UnixStream, socket: &Path) -> io::Result<()> {
+    let server = Credentials::of_peer(stream)?.user;
+    if server == 0 || server == geteuid().as_raw() {
+        return Ok(());
+    }
+
+    // A daemon without privileges may own a mounted directory for its socket.
+    match volume::shared_top_of(socket, Owners::of_this_process()) {
+        Some(top) if top.metadata()?.uid() != server => {
+            Err(io::Error::other(format!("user {server} listens there")))
+        }
+        Some(_) | None => Ok(()),
     }
 }
 

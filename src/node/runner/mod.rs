@@ -3,7 +3,7 @@
 //!
 //! The runner is a separate process because the steps of a service need root privileges without the
 //! daemon's sandbox. It receives the master's lease from the daemon, as `quorate run` does. It
-//! never executes a command that comes from the daemon.
+//! never executes a command that arrives on the daemon's socket.
 //!
 //! ```text
 //! daemon ◄── link ──► runner ── host ──┬── addresses ── netlink
@@ -46,6 +46,7 @@ mod probes;
 mod probe_program;
 pub mod helper;
 mod program;
+pub(crate) mod main_program;
 pub(crate) mod each;
 pub mod unit;
 mod unit_check;
@@ -59,17 +60,18 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use addresses::{Lifetime, Reserved};
 use examination::InForce;
 use examiner::Examiner;
-use files::{Definitions, FileJob, FileLocations, FileResult, FileThread, Texts};
+use files::{Definitions, FileJob, FileResult, FileThread, ServiceSources, Texts};
 use host::Host;
 use link::DaemonLink;
 use log::Level;
+use main_program::MainProgram;
 use probes::{ProbeHost, ProbeThread, Sample};
 use quorate_config::settings::node::{LogFormat, NodeSettings};
 use quorate_config::settings::paths::Paths;
@@ -86,11 +88,13 @@ use quorate_supervisor::child_limits;
 use quorate_supervisor::exec;
 use quorate_supervisor::resume_timer::ResumeTimer;
 use quorate_supervisor::signals::SignalFlags;
+use quorate_system::clock;
 use quorate_system::routes::Gateway;
 use quorate_system::thread::spawn;
 use quorate_system::timer::{BootTimer, expiry_for};
-use quorate_system::{clock, trusted_path};
-use record_file::Applied;
+use quorate_system::trusted_path::Owners;
+use quorate_system::trusted_path::volume::{self, SharedTop};
+use record_file::{Applied, RecordFile};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
@@ -98,7 +102,7 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use step::RunnerInfo;
 
 use crate::events::logger::{self, repeated};
-use crate::reload::read_settings;
+use crate::reload::read_own_settings;
 
 /// The subcommand that starts the service runner.
 pub const NAME: &str = "service-runner";
@@ -113,8 +117,16 @@ const TEXT_KIB_MAX: usize = 32;
 pub enum StartedBy {
     /// The init system has started the runner, as a unit of its own.
     Init,
-    /// The daemon has started the runner. The runner exits when that daemon exits.
-    Daemon,
+    /// The daemon with this process id has started the runner. The runner exits when that daemon
+    /// exits.
+    Daemon(Pid),
+    /// The same, and the daemon sends the program of its command line on standard input.
+    DaemonWithProgram(Pid),
+}
+
+/// Returns the state directory of a runner that the daemon with these `paths` starts.
+pub fn directory_of_child(paths: &Paths) -> PathBuf {
+    paths.state_dir.path.join("services")
 }
 
 /// Runs the service runner until it is told to exit. `paths.state_dir` is the runner's own state
@@ -124,18 +136,23 @@ pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
     // avoid the OOM killer.
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
-    let parent = if started_by == StartedBy::Daemon { getppid() } else { None };
+    let (parent, program) = match started_by {
+        StartedBy::Init => (None, None),
+        StartedBy::Daemon(daemon) => (Some(daemon), None),
+        StartedBy::DaemonWithProgram(daemon) => (Some(daemon), Some(MainProgram::receive()?)),
+    };
 
-    let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
+    let settings = read_own_settings(paths).map_err(|failure| failure.message)?;
     let writer =
         logger::start(&settings.id, settings.log.level, settings.log.format == LogFormat::Json);
 
-    let _lock = lock(&paths.state_dir.path)?;
+    let locked = lock(&paths.state_dir.path, settings.shared_top())?;
     let log_started = match writer {
         Some(writer) => spawn("log", move || writer.run()).map(drop),
         None => Ok(()),
     };
-    let opened = log_started.and_then(|()| Runner::open(paths, &settings, parent));
+    let opened =
+        log_started.and_then(|()| Runner::open(paths, &locked, &settings, parent, program));
     let runner = opened.map_err(|error| format!("the service runner cannot start: {error}"))?;
 
     let outcome = runner.run();
@@ -145,15 +162,14 @@ pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
 }
 
 /// Creates the state directory and locks it. Blocks while another runner holds the lock.
-fn lock(directory: &Path) -> Result<File, String> {
+fn lock(directory: &Path, top: SharedTop) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot use {}: {error}", directory.display());
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
 
     // The record file in this directory names programs that the runner will execute, so other users
     // must not be able to modify the directory.
-    trusted_path::check_owners(directory).map_err(|why| why.to_string())?;
-
-    let file = File::open(directory).map_err(failed)?;
+    let file = volume::open(directory, Owners::of_this_process(), top);
+    let file = file.map_err(|why| why.to_string())?;
     flock(&file, FlockOperation::LockExclusive).map_err(|error| failed(error.into()))?;
     Ok(file)
 }
@@ -198,7 +214,7 @@ struct Runner {
     /// copy when the write has succeeded. A new address thus appears here only once it is on disk.
     recorded: Applied,
     /// The path of the daemon's control socket.
-    socket: std::path::PathBuf,
+    socket: PathBuf,
     /// The daemon's process id, if the daemon has started this process.
     parent: Option<Pid>,
     /// Whether the currently connected daemon has sent a `Situation`, the message with this node's
@@ -217,7 +233,14 @@ struct Runner {
 }
 
 impl Runner {
-    fn open(paths: &Paths, settings: &NodeSettings, parent: Option<Pid>) -> io::Result<Self> {
+    /// `locked` is the runner's state directory, as `lock` has opened it.
+    fn open(
+        paths: &Paths,
+        locked: &File,
+        settings: &NodeSettings,
+        parent: Option<Pid>,
+        program: Option<MainProgram>,
+    ) -> io::Result<Self> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGHUP, SIGINT, SIGTERM])?;
         // The programs of steps will join the runner's process group. That is impossible if the
         // group was created outside this PID namespace, in which case `foreground` returns `None`.
@@ -228,7 +251,7 @@ impl Runner {
 
         // Find out what an earlier runner has left on this machine.
         let directory = std::path::absolute(&paths.state_dir.path)?;
-        let (found, recorded) = match Applied::read(&directory) {
+        let (found, recorded) = match Applied::read(locked) {
             Ok(Some(applied)) => (FoundRecord::Intact(applied.steps.clone()), applied),
             Ok(None) => (FoundRecord::Missing, Applied::empty()),
             Err(error) => {
@@ -240,26 +263,35 @@ impl Runner {
             }
         };
 
-        let places = FileLocations {
-            services: std::path::absolute(service_file::directory(&paths.config.path))?,
-            state: directory.clone(),
+        let sources = ServiceSources {
+            directory: std::path::absolute(service_file::directory(&paths.config.path))?,
+            top: settings.shared_top(),
             node_has_position: settings.position.is_some(),
+            main: program.as_ref().map(|program| program.definition.service()),
         };
 
         let probes = ProbeHost::new(settings)?;
         let waker = Arc::clone(&probes.waker);
-        let socket = paths.socket.path.clone();
-        let started = clock::now();
-        let mut host = Host::open(Some(RunnerInfo { directory, socket, started }), probes)?;
+        let info = RunnerInfo {
+            directory: directory.clone(),
+            socket: paths.socket.path.clone(),
+            started: clock::now(),
+            daemon_variables: program.map(|program| program.variables).unwrap_or_default().into(),
+        };
+        let mut host = Host::open(Some(info), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
 
         Ok(Self {
             machine: Machine::new(found, step_environment(&paths.socket.path)),
             host,
             link: DaemonLink::new(paths.socket.path.clone()),
-            examiner: Examiner::start(places.clone(), Arc::clone(&waker))?,
+            examiner: Examiner::start(sources.clone(), Arc::clone(&waker))?,
             reported: None,
-            files: FileThread::start(places, waker)?,
+            files: FileThread::start(
+                sources,
+                RecordFile::new(directory, locked.try_clone()?),
+                waker,
+            )?,
             texts: Texts::new(),
             recorded,
             socket: paths.socket.path.clone(),

@@ -57,7 +57,6 @@ pub(super) fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
     let _ = setsid();
     // The program must not inherit the runner's CPU priority and OOM score.
     child_limits::spare_no_longer();
-    umask(Mode::WGRP | Mode::WOTH);
 
     let mut command = Command::new(file_of(program));
     command.args(arguments);
@@ -78,6 +77,9 @@ fn prepare(user: &str, program: &str, command: &mut Command) -> Result<(), Strin
         Ok(json) => setup_from(&json)?,
         Err(_) => ProgramSetup::default(),
     };
+    if !setup.is_from_command_line {
+        umask(Mode::WGRP | Mode::WOTH);
+    }
 
     let Entered { variables, warnings } = enter(user, program, &setup)?;
     for warning in warnings {
@@ -96,7 +98,8 @@ fn prepare(user: &str, program: &str, command: &mut Command) -> Result<(), Strin
 /// machine.
 pub(super) fn rehearse(user: Option<&str>, program: &str, setup: &ProgramSetup) -> Rehearsal {
     let paths = ProgramSetup { env: Default::default(), ..setup.clone() };
-    if user.is_none() && paths == ProgramSetup::default() {
+    let has_paths = [&paths.dir, &paths.env_file, &paths.log].into_iter().any(Option::is_some);
+    if user.is_none() && !has_paths {
         return Ok(Vec::new());
     }
 
@@ -156,10 +159,12 @@ fn enter(user: &str, program: &str, setup: &ProgramSetup) -> Result<Entered, Str
         variables = become_user(user)?;
         owners = owners_for(geteuid().as_raw());
     }
-    trusted(program, owners)?;
+    trusted(program, if setup.is_from_command_line { Owners::Anyone } else { owners })?;
 
-    let dir = setup.dir.as_deref().unwrap_or("/");
-    std::env::set_current_dir(dir).map_err(|error| files::unusable("dir", dir, &error))?;
+    let default_dir = if setup.is_from_command_line { None } else { Some("/") };
+    if let Some(dir) = setup.dir.as_deref().or(default_dir) {
+        std::env::set_current_dir(dir).map_err(|error| files::unusable("dir", dir, &error))?;
+    }
     variables.extend(setup.dir.iter().map(|dir| ("PWD".to_owned(), dir.into())));
     variables.extend(setup.env.iter().map(|(name, value)| (name.clone(), value.into())));
 
@@ -215,6 +220,10 @@ pub(super) fn trusted(program: &str, owners: Owners) -> Result<(), String> {
     // The runner is that program already.
     if program == OWN_PROGRAM {
         return Ok(());
+    }
+    if owners == Owners::Anyone {
+        let checked = trusted_path::check_for(Path::new(program), owners, "the command line");
+        return checked.map_err(|why| why.to_string());
     }
 
     // A missing program with a space in its name is probably a command line that was written as one

@@ -7,15 +7,17 @@
 //! largest size that the services could need. If that fails, the node finds out before it is
 //! elected (R141).
 
-use std::fs;
+use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_config::settings::service::Service;
 use quorate_protocol::runner::record::StepRecord;
 use quorate_system::clock;
 use quorate_system::failure::Failure;
+use rustix::fs::{Mode, OFlags, openat};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use crate::runner::addresses::RecordedAddress;
@@ -57,13 +59,15 @@ impl Applied {
         Self { boot: clock::boot_id().unwrap_or_default(), ..Self::default() }
     }
 
-    /// Reads the record in `directory`, or returns `None` if there is none. The addresses are
+    /// Reads the record in the open `directory`, or returns `None` if there is none. The addresses are
     /// dropped if the machine has rebooted since.
-    pub(super) fn read(directory: &Path) -> io::Result<Option<Self>> {
-        let found: Self = match fs::read(directory.join(RECORD_FILE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            bytes => serde_json::from_slice(&bytes?)?,
+    pub(super) fn read(directory: &File) -> io::Result<Option<Self>> {
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+        let file = match openat(directory, RECORD_FILE, flags, Mode::empty()) {
+            Err(Errno::NOENT) => return Ok(None),
+            opened => File::from(opened?),
         };
+        let found: Self = serde_json::from_str(&io::read_to_string(file)?)?;
 
         let empty = Self::empty();
         Ok(Some(if found.boot == empty.boot {
@@ -95,7 +99,9 @@ pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> 
 pub(super) struct RecordFile {
     /// The path of the runner's directory.
     path: PathBuf,
-    /// The runner's directory. It is opened only at the first write, because the runner must be
+    /// The directory that was found trustworthy at `path`, which may lead elsewhere by now (R303).
+    handle: File,
+    /// The runner's directory. It is prepared only at the first write, because the runner must be
     /// able to start and clean up even on a read-only disk.
     directory: Option<StateDir>,
     spare: SpareFile,
@@ -105,8 +111,8 @@ pub(super) struct RecordFile {
 }
 
 impl RecordFile {
-    pub(super) fn new(directory: PathBuf) -> Self {
-        Self { path: directory, directory: None, spare: SpareFile::default(), reserved: 0 }
+    pub(super) fn new(path: PathBuf, handle: File) -> Self {
+        Self { path, handle, directory: None, spare: SpareFile::default(), reserved: 0 }
     }
 
     pub(super) fn write(&mut self, applied: &Applied) -> Result<(), String> {
@@ -121,7 +127,9 @@ impl RecordFile {
     fn replace(&mut self, applied: &Applied) -> Result<(), Failure> {
         let directory = match &mut self.directory {
             Some(directory) => directory,
-            closed => closed.insert(StateDir::open(&self.path)?),
+            closed => {
+                closed.insert(StateDir::of_handle(&self.path, self.handle.try_clone()?.into())?)
+            }
         };
 
         // Delete the record file if there are no services and nothing to clean up. Every service

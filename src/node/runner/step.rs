@@ -52,9 +52,11 @@ mod hook_driver;
 mod programs;
 mod unit_restarts;
 
+use std::ffi::OsString;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::wire::run_session::SpanReport;
@@ -72,7 +74,7 @@ use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 use rustix::process::{Pid, WaitOptions, waitpid};
 
-use self::programs::command_line;
+use self::programs::{command_line, inherited_variables};
 use self::unit_restarts::UnitRestarts;
 use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
 use crate::runner::probes::{CheckResult, ProbeThread};
@@ -105,6 +107,8 @@ pub(super) struct RunnerInfo {
     pub(super) socket: PathBuf,
     /// When this runner was started.
     pub(super) started: Moment,
+    /// The variables that the program of `quorate serve -- CMD` inherits.
+    pub(super) daemon_variables: Arc<[(OsString, OsString)]>,
 }
 
 impl RunnerInfo {
@@ -254,7 +258,11 @@ impl StepRun {
         let launch = match command_line(&applied.step) {
             Some(cmd) => {
                 let service = applied.context.service.clone();
-                let start = move || ReadySupervisor::start(&cmd, Some(&service));
+                let inherited = inherited_variables(&applied.step, host);
+                let start = move || match inherited {
+                    Some(variables) => ReadySupervisor::start_with(&cmd, &service, &variables),
+                    None => ReadySupervisor::start(&cmd, Some(&service)),
+                };
                 host.launcher.launch(move || start().map(IdleSupervisor::Command))
             }
             None => launch_hooks(&applied, host),

@@ -25,11 +25,13 @@ use quorate_supervisor::signals::SignalFlags;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Interest, wait_for_any};
 use quorate_system::thread::spawn;
+use quorate_system::trusted_path::{Owners, volume};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
 use crate::events::logger;
 use crate::reload::read_settings;
 use crate::runner::addresses::Addresses;
+use crate::runner::files::ServiceSources;
 use crate::runner::host::{self, Host};
 use crate::runner::probes::{ProbeExecutor, ProbeHost};
 use crate::runner::{
@@ -105,10 +107,7 @@ impl Trial {
         directory: &Path,
         held: &[IpAddr],
     ) -> Vec<TrialResult> {
-        // Load the other service files. Pass `false` for "node.yaml has a `position` command", so
-        // that a file which defines one too is still loaded. That conflict is checked separately
-        // below.
-        let others = files::load(directory, false).unwrap_or_default();
+        let others = files::load(&ServiceSources::to_inspect(directory)).unwrap_or_default();
         let all: Vec<_> = others.values().flatten().collect();
         let found = examination::examine(service, &all, &self.situation.members, held);
         let mut found: Vec<_> = found.into_iter().map(|(_, result)| result).collect();
@@ -147,6 +146,13 @@ impl Trial {
         }
 
         found
+    }
+
+    /// Checks that a service runner which trusts `owners` would accept `directory`, as that of the
+    /// service files or as its own.
+    pub fn check_directory(&self, directory: &Path, owners: Owners) -> Result<(), String> {
+        volume::check_directory(directory, owners, self.settings.shared_top())
+            .map_err(|why| why.to_string())
     }
 
     /// Returns the `wanted` addresses that another machine already uses. Each comes with a
@@ -206,7 +212,8 @@ impl Trial {
         directory: &Path,
         reported: &[IpAddr],
     ) -> io::Result<Vec<String>> {
-        let others = files::load(directory, false).map_err(io::Error::other)?;
+        let others =
+            files::load(&ServiceSources::to_inspect(directory)).map_err(io::Error::other)?;
         let services = others.values().flatten().chain([service]);
         let listed = services.flat_map(|service| &service.addresses).map(|address| address.ip);
         let mut foreign: Vec<_> = listed.chain(reported.iter().copied()).collect();
@@ -368,7 +375,9 @@ impl StartWatch {
 /// runner reports them.
 pub fn health_findings(directory: &Path) -> Vec<Finding> {
     let mut found = Vec::new();
-    for service in files::load(directory, false).unwrap_or_default().values().flatten() {
+    for service in
+        files::load(&ServiceSources::to_inspect(directory)).unwrap_or_default().values().flatten()
+    {
         for why in targets::misdirected_health(service) {
             let message = format!("service {}: {why}", service.name);
             found.push(Finding::new(

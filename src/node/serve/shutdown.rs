@@ -56,7 +56,11 @@ pub(super) fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     //
     // The difference matters if the master needs this node's vote for its majority. On `Leave`, the
     // master stops its services first. On `Restart`, it keeps them running.
-    parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
+    //
+    // A daemon with a program on its command line is not run by the supplied init files. There,
+    // SIGINT is Ctrl-C, which may reach all nodes at once.
+    let is_restart = number == SIGINT && !parts.has_main_program;
+    parts.driver.deliver(if is_restart { Input::Restart } else { Input::Leave });
     parts.service_manager.leaving(at_most);
     load_state::note_stop(&parts.disk_metadata, LEAVE_EXTRA);
 
@@ -175,6 +179,7 @@ pub(super) fn stop(parts: &Parts, flush: Duration) {
     parts.network.stop(flush);
     if is_graceful {
         parts.control.extensions().iter().for_each(|it| Arc::clone(it).stop(LEAVE_EXTRA));
+        parts.services.end_runner(LEAVE_EXTRA);
     }
 
     let message = format!("daemon stopped, process {}", std::process::id());

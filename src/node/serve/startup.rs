@@ -47,6 +47,7 @@ use crate::membership::{automatic_edits, holder_upkeep};
 use crate::network::tls::Keys;
 use crate::network::{Network, NetworkError, NetworkOptions};
 use crate::peer_requests::PeerRequests;
+use crate::runner::main_program::MainProgram;
 use crate::sd_notify::ServiceManager;
 use crate::services::Services;
 use crate::setup::first_start::{self, StateOrigin};
@@ -69,25 +70,28 @@ pub(super) struct Startup {
     /// The resource limits for the programs that the daemon starts.
     pub(super) limits: ChildLimits,
     pub(super) origin: StateOrigin,
+    pub(super) program: Option<MainProgram>,
 }
 
 /// Starts the components in a safe order. No message is received before the state on disk has been
 /// verified, and no client is answered before the node is running. The caller starts the election
 /// loop last.
 pub(super) fn start(
-    ServeOptions { paths, flags, extensions }: &ServeOptions,
+    ServeOptions { paths, flags, extensions, .. }: &ServeOptions,
     settings: &NodeSettings,
     keys: Keys,
     store: StateFile,
     signals: Receiver<Signal>,
-    Startup { started, limits, origin }: Startup,
+    Startup { started, limits, origin, program }: Startup,
 ) -> Result<Parts, Failure> {
     // Restore the election state machine, and create the driver that runs it.
     let durable = store.last().clone();
     let node = restored_node(settings, &store, origin)?;
+    let has_main_program = program.is_some();
+    let node = if has_main_program { node.with_main_program() } else { node };
     let members = node.known_members();
     let (queue, records) = StateWriter::new();
-    let cleanup_states = (first_report(settings), Services::first_report(paths));
+    let cleanup_states = (first_report(settings), Services::first_report(paths, program.as_ref()));
     let driver = Arc::new(Driver::new(node, cleanup_states, queue).map_err(|error| {
         Failure::of_system(Exit::InputOutput, "cannot create the election timer", &error)
     })?);
@@ -115,7 +119,7 @@ pub(super) fn start(
     let network = start_network(options, flags, &driver, &store)?;
 
     // Bind the local sockets, and create the components that answer requests.
-    let socket = Arc::new(ControlSocket::bind(&paths.socket.path)?);
+    let socket = Arc::new(ControlSocket::bind(&paths.socket.path, settings.shared_top())?);
     let listeners = HttpListeners::open(settings);
     let fitness = start_fitness_reports(settings, &driver);
     let spare = identity::spare_keys(&paths.state_dir.path, driver.name());
@@ -132,8 +136,9 @@ pub(super) fn start(
         earlier: &[],
     };
     let extensions = start_extensions(extensions, context);
-    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths)
-        .map_err(Failure::from)?;
+    let services =
+        Services::start(&driver, &fitness, &peers, &extensions, settings, paths, program)
+            .map_err(Failure::from)?;
 
     let control = Control::new(
         Arc::clone(&driver),
@@ -163,6 +168,7 @@ pub(super) fn start(
         signals,
         fitness: Arc::clone(&fitness),
         services,
+        has_main_program,
         hooks: None,
         hardware_watchdog: None,
         service_manager: ServiceManager::from_environment(|name| std::env::var_os(name)),

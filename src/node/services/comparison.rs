@@ -32,7 +32,6 @@ use quorate_protocol::text::one_line;
 use quorate_system::poll::{Deadline, wait_for_waker};
 use quorate_system::thread::lock;
 
-use super::child::RunnerChild;
 use super::order::merged;
 use super::{Services, changes, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
@@ -54,7 +53,7 @@ const NOT_MASTER: u64 = 0;
 
 /// The main function of the thread. Each round compares this node's services with the record, and
 /// then sleeps until something changes or a deadline is reached.
-pub(super) fn run(services: &Services, mut child: RunnerChild) {
+pub(super) fn run(services: &Services) {
     let mut cache = CachedRecord::<ServiceRecord>::default();
     let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
     let mut next_takeover_request = Deadline::now();
@@ -119,21 +118,30 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
 
         reporter.send_if_due(services, &comparison);
 
-        // Restart the service runner if necessary.
-        let state = services.lock();
-        let runner_grace_until = state.runner_grace_until;
-        let is_attached = state.is_attached;
-        let is_needed = !state.files.is_empty() || state.abandoned_steps.is_some();
-        drop(state);
-        let runner_check_at = if is_attached { None } else { child.keep_running(is_needed) };
+        let runner_check_at = keep_runner_running(services);
 
         // Sleep until the earliest of these deadlines, and then run another round. Each is `None`
         // if its task has nothing to wait for.
-        let grace_ends_at = runner_grace_until.filter(|it| !it.has_passed());
+        let grace_ends_at = services.lock().runner_grace_until.filter(|it| !it.has_passed());
         let deadlines =
             [reporter.due, runner_check_at, takeover_check_at, missing_fails_at, grace_ends_at];
         sleep(services, &deadlines);
     }
+}
+
+/// Restarts the service runner if necessary. Returns when this has to be called again.
+fn keep_runner_running(services: &Services) -> Option<Deadline> {
+    let state = services.lock();
+    if state.is_attached {
+        return None;
+    }
+    let is_needed = !state.files.is_empty() || state.abandoned_steps.is_some();
+    drop(state);
+
+    let mut child = lock(&services.child);
+    let check_at = child.keep_running(is_needed);
+    services.lock().runner_refusal = child.refusal();
+    check_at
 }
 
 /// The input of one comparison of this node's services with the replicated service record. `own`

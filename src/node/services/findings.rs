@@ -10,7 +10,9 @@ use quorate_config::assessment::older;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{Endurance, LocalService, RunnerPhase, ServiceState};
+use quorate_config::wire::services::{
+    Endurance, LocalService, RunnerPhase, ServiceState, is_command_line,
+};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
@@ -70,7 +72,10 @@ impl Services {
         let mut findings = Vec::new();
         if state.is_ping_overdue() {
             let message = format!("on {node}, {HANGING_RUNNER}");
-            let advice = format!("restart the service quorate-services on {node}");
+            let advice = format!(
+                "restart the service quorate-services on {node}; without that service, kill -9 the \
+                 process `quorate service-runner`"
+            );
             findings.push(Finding::fault(Code::RunnerDown, message, advice));
         } else if let Some((_, why)) = objection {
             findings.extend(runner_finding(node, &why, &state, disk));
@@ -95,6 +100,15 @@ fn runner_finding(
     state: &State,
     disk: Option<&Finding>,
 ) -> Option<Finding> {
+    if let Some(refusal) = &state.runner_refusal {
+        let message = format!("on {node}, the service runner cannot start: {}", refusal.message);
+        return Some(Finding::fault(
+            Code::RunnerDown,
+            message,
+            format!("on {node}: {}", refusal.advice),
+        ));
+    }
+
     let advice = format!("read the log of quorate-services on {node}");
     let message = format!("on {node}, {why}");
     let title = older::first_clause(&message);
@@ -138,9 +152,14 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
         return Some(notice.with_detail(&detail).of(name));
     }
 
-    let advice = format!(
-        "repair what quorate service test {name} on {node} shows, then run quorate transfer {node}"
-    );
+    let advice = if is_command_line(service.digest.as_ref()) {
+        format!("repair what the daemon's log on {node} shows, then restart that daemon")
+    } else {
+        format!(
+            "repair what quorate service test {name} on {node} shows, then run quorate transfer \
+             {node}"
+        )
+    };
     Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))
 }
 

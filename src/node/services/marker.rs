@@ -6,14 +6,14 @@
 //! cannot read the runner's record file, and the service files may have been deleted. The marker
 //! also lets a runner notice that its record file was lost (R135).
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use log::Level;
 use quorate_system::atomic_file;
+use rustix::fs::{Mode, OFlags};
 
 use crate::events::logger::repeated;
 
@@ -54,7 +54,9 @@ impl CleanupMarker {
     }
 
     fn create(&self) -> io::Result<()> {
-        File::options().create(true).append(true).mode(atomic_file::SECRET).open(&self.path)?;
+        // On a shared volume, another account could make the path lead to a link of its own.
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        rustix::fs::open(&self.path, flags, Mode::from_raw_mode(atomic_file::SECRET))?;
         atomic_file::sync(atomic_file::folder_of(&self.path))
     }
 

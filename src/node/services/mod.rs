@@ -21,10 +21,10 @@ mod missing;
 mod sharing;
 mod older_nodes;
 pub mod report;
-mod child;
+pub(crate) mod child;
 mod marker;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -34,6 +34,7 @@ use child::RunnerChild;
 use marker::CleanupMarker;
 use orphans::Orphans;
 use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::main_service::{self, COMMAND_LINE, MainDefinition};
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
@@ -44,18 +45,21 @@ use quorate_config::wire::services::{
     ServiceReport, ServiceState,
 };
 use quorate_protocol::durable::Document;
+use quorate_protocol::membership::MemberRole;
 use quorate_protocol::runner::knowledge;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
+use quorate_system::trusted_path::UntrustedPath;
 
 use crate::core::driver::{CachedRecord, Driver, Notice, View};
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::peer_requests::PeerRequests;
 use crate::runner::files;
+use crate::runner::main_program::MainProgram;
 
 /// How long the daemon waits for the service runner to start after the first service is added. The
 /// same limit applies when it waits for the runner to read the service files.
@@ -67,10 +71,12 @@ const NOT_ACTING: u64 = 0;
 const NO_RUNNER: &str = "the service runner is not running";
 const HANGING_RUNNER: &str = "the service runner does not answer";
 const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
+const INIT_RUNNER: &str = "a service runner that the init system starts cannot run the program \
+    after `--`: add the program with `quorate service add` instead";
 
 /// The daemon's handle for service management, which all of its threads share.
 ///
-/// The lock order is `text_requests` or `reporting`, then `state`, then the driver's lock. The
+/// The lock order is `text_requests`, `reporting` or `child`, then `state`, then the driver's lock. The
 /// subscriber that `start` registers with the driver must therefore never lock `state`.
 #[derive(Debug)]
 pub struct Services {
@@ -80,6 +86,9 @@ pub struct Services {
     extensions: Vec<Arc<dyn Extension>>,
     /// The directory of the service files.
     directory: PathBuf,
+    /// The definition of the service `main`, if the command line has one.
+    main: Option<MainDefinition>,
+    child: Mutex<RunnerChild>,
     /// Whether node.yaml configures a `position` command.
     has_own_position: bool,
     /// Whether this node has a `fence` hook or a hardware watchdog.
@@ -111,8 +120,9 @@ pub struct Services {
 /// | `is_attached` | set by `attach`, cleared by `detach` (both in `session`) |
 /// | `last_report`, `readings` | `replace_report`; `detach` clears `last_report` |
 /// | `reloads` | `reload` |
+/// | `is_shutting_down` | `end_runner` |
 /// | `runner_grace_until` | set by `reload` and `attach`, cleared by `detach` |
-/// | `missing`, `outdated` | each round of the thread in `comparison` |
+/// | `missing`, `outdated`, `runner_refusal` | each round of the thread in `comparison` |
 /// | `ping_number`, `ping_deadline` | `ping` in `findings` |
 /// | `does_runner_hang` | set by `ping`, cleared by `apply_report` and `detach` |
 /// | `orders` | filled by any thread; emptied by the session, which sends them, and by `detach` |
@@ -120,8 +130,13 @@ pub struct Services {
 /// | `abandoned_steps` | set by `start`, cleared by `apply_report` or `apply_confirmation` |
 #[derive(Debug, Default)]
 struct State {
-    /// The names of the service files. They are used until a service runner reports the services.
+    /// The names of the service files, and of the command line's service. They are used until a
+    /// service runner reports the services.
     files: BTreeSet<String>,
+    /// Why the daemon does not start the service runner, if the runner would refuse its directory.
+    runner_refusal: Option<UntrustedPath>,
+    /// Whether the daemon is about to exit, so that the end of the runner's session is expected.
+    is_shutting_down: bool,
     /// Whether a service runner is connected.
     is_attached: bool,
     /// The latest report of the connected service runner. The report's `reloads` is `None` until
@@ -198,15 +213,15 @@ impl Services {
     ///
     /// Otherwise the cleanup counts as pending (`before_first_report`) if there are service files,
     /// or if an earlier runner has left its record file. With neither, it counts as done.
-    pub(crate) fn first_report(paths: &Paths) -> UndoState {
+    pub(crate) fn first_report(paths: &Paths, program: Option<&MainProgram>) -> UndoState {
         let names = files::names(&service::directory(&paths.config.path));
         // If the directory cannot be read, assume that it contains service files.
         let may_have_files = !names.is_ok_and(|it| it.is_empty());
-        if may_have_files {
+        if may_have_files || program.is_some() {
             knowledge::before_first_report()
         } else if CleanupMarker::read(&paths.state_dir.path).is_set() {
             UndoState::Failed(Term(0))
-        } else if RunnerChild::new(paths).has_record() {
+        } else if RunnerChild::has_record(paths) {
             knowledge::before_first_report()
         } else {
             UndoState::Done
@@ -222,6 +237,7 @@ impl Services {
         extensions: &[Arc<dyn Extension>],
         settings: &NodeSettings,
         paths: &Paths,
+        program: Option<MainProgram>,
     ) -> io::Result<Arc<Self>> {
         let session_waker = Arc::new(Waker::new()?);
         let comparison_waker = Arc::new(Waker::new()?);
@@ -232,6 +248,8 @@ impl Services {
             peers: Arc::clone(peers),
             extensions: extensions.to_vec(),
             directory: service::directory(&paths.config.path),
+            main: program.as_ref().map(|program| program.definition.clone()),
+            child: Mutex::new(RunnerChild::new(paths, settings.shared_top(), program)),
             has_own_position: settings.position.is_some(),
             is_fenced: settings.watchdog.is_some()
                 || settings.hooks.as_ref().is_some_and(|it| it.fence.is_some()),
@@ -263,7 +281,6 @@ impl Services {
         });
 
         services.list_files();
-        let child = RunnerChild::new(paths);
 
         // The marker file exists while services may have something set up on this machine. If the
         // marker exists but there are no service files, the files were deleted while their services
@@ -272,6 +289,13 @@ impl Services {
         let mut state = services.lock();
         state.abandoned_steps = (services.marker.is_set() && state.files.is_empty())
             .then(|| driver.fence_confirm_number());
+
+        // A restart is how the program of the command line is deployed, so it may have repaired the
+        // program's last failure (R302).
+        if services.main.is_some() {
+            let name = main_service::NAME.to_owned();
+            state.orders.push(RunnerOrder::Proven { name, digest: COMMAND_LINE.to_owned() });
+        }
         drop(state);
         services.update_objections();
 
@@ -280,8 +304,14 @@ impl Services {
         peers.register(move |peer, request, _| {
             Some((answering.answer_peer(peer.as_str(), request), Vec::new()))
         });
-        spawn("services", move || comparison::run(&watching, child))?;
+        spawn("services", move || comparison::run(&watching))?;
         Ok(services)
+    }
+
+    /// Ends the service runner if the daemon has started it, and waits for at most `limit`.
+    pub(crate) fn end_runner(&self, limit: Duration) {
+        self.lock().is_shutting_down = true;
+        lock(&self.child).end(limit);
     }
 
     /// Asks the service runner to read the service files again. Returns the sequence number of this
@@ -314,6 +344,8 @@ impl Services {
             Ok(())
         } else if state.is_attached {
             Err("the service runner has not read the files in time: read its log".into())
+        } else if let Some(why) = &state.runner_refusal {
+            Err(format!("the service runner cannot start: {why}"))
         } else {
             Err(format!(
                 "{NO_RUNNER}: start the service quorate-services, or read its log; without that \
@@ -453,24 +485,34 @@ impl Services {
     fn own_services(&self) -> NodeServices {
         let term = self.acting_term();
         let has_own_position = self.has_own_position || self.health.freshness().is_pushed();
+        let may_lead = self.is_voter_or_joining();
 
         let state = self.lock();
         // Until a runner has read the service files, only their names are known.
-        let services = match state.last_report.as_ref().filter(|it| it.reloads.is_some()) {
-            Some(runner) => {
-                // An obstacle of the runner as a whole applies to each of its services.
-                let with_obstacle = |(name, service): (&String, &LocalService)| {
-                    let obstacle = service.obstacle.clone().or_else(|| runner.obstacle.clone());
-                    (name.clone(), LocalService { obstacle, ..service.clone() })
-                };
-                runner.services.iter().map(with_obstacle).collect()
-            }
-            None => {
-                let unknown =
-                    LocalService { obstacle: Some(FILE_UNREAD.into()), ..LocalService::default() };
-                state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
-            }
-        };
+        let mut services: BTreeMap<_, _> =
+            match state.last_report.as_ref().filter(|it| it.reloads.is_some()) {
+                Some(runner) => {
+                    // An obstacle of the runner as a whole applies to each of its services.
+                    let with_obstacle = |(name, service): (&String, &LocalService)| {
+                        let obstacle = service.obstacle.clone().or_else(|| runner.obstacle.clone());
+                        (name.clone(), LocalService { obstacle, ..service.clone() })
+                    };
+                    runner.services.iter().map(with_obstacle).collect()
+                }
+                None => {
+                    let unknown = LocalService {
+                        obstacle: Some(FILE_UNREAD.into()),
+                        ..LocalService::default()
+                    };
+                    state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
+                }
+            };
+
+        // All nodes may have the same command line, but only those of the voters keep its service in
+        // the cluster (R302).
+        if self.main.is_some() && !may_lead {
+            services.remove(main_service::NAME);
+        }
 
         NodeServices {
             term,
@@ -522,13 +564,26 @@ impl Services {
         }
     }
 
+    /// Returns whether this node is a voter, or has joined and waits to become one.
+    fn is_voter_or_joining(&self) -> bool {
+        let committed = self.driver.committed();
+        let name = self.driver.name();
+        committed.config.members.find(name).is_some_and(|it| it.role == MemberRole::Voter)
+            || ClusterDocument::of(&committed).pending.newcomers.iter().any(|it| it.id == *name)
+    }
+
     /// Refreshes the list of service files. If the directory cannot be read, the old list is kept.
     fn list_files(&self) {
-        match files::names(&self.directory) {
-            Ok(names) => self.lock().files = names,
+        let listed = files::names(&self.directory);
+        let mut state = self.lock();
+        match listed {
+            Ok(names) => state.files = names,
             Err(error) => {
                 log::error!("cannot list the services in {}: {error}", self.directory.display())
             }
+        }
+        if self.main.is_some() {
+            state.files.insert(main_service::NAME.to_owned());
         }
     }
 

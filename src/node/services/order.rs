@@ -23,6 +23,9 @@
 //! These two rules do not apply to `service add`, `set` and `remove`, because those commands show
 //! what the operator intends.
 //!
+//! A definition from the command line of `quorate serve` is no file, and is never compared (R302).
+//! It is wanted only until a voter has a file for the service, and it ends a removal.
+//!
 //! The record has one `WantedService` for each service, with these fields:
 //!
 //! | field | meaning |
@@ -40,10 +43,11 @@
 //! - `NodeServices::has` and `LocalService::counts` ask whether the service affects the node's
 //!   fitness to be master. They accept an unread file, but not a newly added file that is invalid.
 
+use quorate_config::settings::main_service::NAME as MAIN;
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::services::{
-    LocalService, NodeServices, PositionSource, ServiceRecord, WantedService,
+    LocalService, NodeServices, PositionSource, ServiceRecord, WantedService, is_command_line,
 };
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 
@@ -83,7 +87,7 @@ pub fn merged(
     }
 
     forget_unused(&mut record, members);
-    update_required(&mut record, &old, new);
+    update_required(&mut record, &old, new, members);
     if new.term != 0 {
         note_position(&mut record, new);
     }
@@ -140,6 +144,13 @@ fn note_file(
     if digest.is_none() && has_file(new, name) {
         return;
     }
+    if is_command_line(digest.as_ref()) {
+        if wanted.digest.is_none() {
+            replace(wanted, digest);
+            wanted.changed_on = Some(voter.id.to_string());
+        }
+        return;
+    }
 
     let disk = disk_of(voter);
     let is_master = new.term != 0;
@@ -160,7 +171,9 @@ fn note_file(
         // For a removed service, this compares `None` with `None`. A voter that has deleted its
         // file can therefore add the service again. An edit of a file that was kept does not count.
         let had_wanted_definition = wanted.seen.get(&disk) == Some(&wanted.digest);
-        is_chosen || (had_wanted_definition && !is_restored)
+        is_chosen
+            || (had_wanted_definition && !is_restored)
+            || is_command_line(wanted.digest.as_ref())
     } else {
         // The voter has no file for the service. Remove the service from the cluster only if the
         // voter is the master, and an operator has explicitly requested the removal.
@@ -262,7 +275,14 @@ fn forget_unused(record: &mut ServiceRecord, members: &Membership) {
 /// A service becomes required when a master has it. It stays required until an operator removes it,
 /// or until no member has it. A later master that lacks the service, because it was elected as a
 /// last resort, does not change that.
-fn update_required(record: &mut ServiceRecord, old: &NodeServices, new: &NodeServices) {
+///
+/// A master cannot pull a command line, so the service of any voter's command line is required too.
+fn update_required(
+    record: &mut ServiceRecord,
+    old: &NodeServices,
+    new: &NodeServices,
+    members: &Membership,
+) {
     let ServiceRecord { nodes, required, wanted, .. } = record;
     if new.term != 0 {
         // This report is the master's, so make all of its services required.
@@ -274,6 +294,11 @@ fn update_required(record: &mut ServiceRecord, old: &NodeServices, new: &NodeSer
         required.retain(|name| wanted.contains_key(name) || !old.has(name));
         let present = new.services.iter().filter(|(_, it)| it.counts() && !is_unread(it));
         required.extend(present.map(|(name, _)| name.clone()));
+
+        let mut voters = voters_of(members).filter_map(|it| nodes.get(it.id.as_str()));
+        if voters.any(|voter| is_command_line(digest_of(voter, MAIN))) {
+            required.insert(MAIN.to_owned());
+        }
     }
 
     required.retain(|name| {

@@ -36,7 +36,7 @@ use quorate_config::wire::services::ServiceProblem::{
 };
 use quorate_config::wire::services::{
     AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport,
-    ServiceProblem, ServiceRecord, ServiceReport, ServiceState,
+    ServiceProblem, ServiceRecord, ServiceReport, ServiceState, differs, is_command_line,
 };
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_protocol::status::{RankedMember, Status};
@@ -52,6 +52,7 @@ use crate::core::driver::View;
 const NEVER_LEADS: &str = "its role cannot be master";
 const OUTDATED: &str = "its definition is outdated";
 const CONFLICT: &str = "its definition conflicts with the wanted one";
+const NO_PROGRAM: &str = "its command line has no program";
 const LEFT_OVER: &str = "it still has the file of the removed service";
 
 // The warnings about situations in which a service could run on two nodes at once.
@@ -309,7 +310,7 @@ impl RecordView<'_> {
         Some(ServiceNodeReport {
             node: member.id.to_string(),
             state: service.map(|it| if is_down { ServiceState::Idle } else { it.state }),
-            differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| own != wanted),
+            differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| differs(own, wanted)),
             conflicts: service.is_some_and(|it| self.conflicts(member, name, it)),
             trial_ms: service.and_then(|it| it.trial_ms),
             has_failed_run: service.is_some_and(|it| it.has_failed_run),
@@ -342,6 +343,11 @@ impl RecordView<'_> {
         let Some(service) = service else {
             if self.older.contains(&member.id) {
                 return Some((OlderRelease, OLDER_RELEASE.to_owned()));
+            }
+            let entries = self.record.nodes.values().filter_map(|node| node.services.get(name));
+            let mut digests = entries.map(|entry| entry.digest.as_ref());
+            if digests.any(is_command_line) {
+                return Some((Missing, NO_PROGRAM.to_owned()));
             }
             return Some((Missing, format!("it lacks services/{name}.yaml")));
         };

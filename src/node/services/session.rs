@@ -37,6 +37,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use log::Level;
 use quorate_config::wire::control::Response;
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::json::milliseconds;
@@ -50,9 +51,10 @@ use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
+use quorate_system::procfs::Process;
 
 use self::sampler::Sampler;
-use super::Services;
+use super::{INIT_RUNNER, Services};
 use crate::core::driver::Notice;
 use crate::core::objections::ObjectionSource;
 use crate::input_sink::InputSink;
@@ -78,6 +80,10 @@ impl Services {
         if !is_privileged(client) {
             return Err("only root and the daemon's user may run services".into());
         }
+        // Any other runner would not know the program, and would keep the daemon's own runner out.
+        if self.main.is_some() && !is_child(client) {
+            return Err(format!("{INIT_RUNNER}, or disable that runner"));
+        }
 
         let mut state = self.lock();
         state.allow_first_runner_to_start();
@@ -96,7 +102,8 @@ impl Services {
 
         let mut left_running = None;
         if let Err(error) = session {
-            log::info!("the service runner has disconnected: {error}");
+            let level = if self.lock().is_shutting_down { Level::Debug } else { Level::Info };
+            log::log!(level, "the service runner has disconnected: {error}");
             left_running = self.final_holdings(stream, error);
         }
 
@@ -313,6 +320,12 @@ impl Services {
 /// control socket is not enough.
 pub(crate) fn is_privileged(client: Credentials) -> bool {
     client.user == 0 || client.user == rustix::process::geteuid().as_raw()
+}
+
+/// Returns whether `client` is a child of this process.
+fn is_child(client: Credentials) -> bool {
+    let process = client.pid.and_then(|pid| Process::read(pid).ok().flatten());
+    process.is_some_and(|it| it.parent == std::process::id().cast_signed())
 }
 
 /// Returns the time from the deadline for killing the services to the end of the lease. The runner

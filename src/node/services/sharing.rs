@@ -11,6 +11,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use quorate_config::settings::main_service::{self, MainDefinition};
 use quorate_config::settings::masks;
 use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use quorate_config::wire::services::{FileAnswer, FileNames, FileQuery, NodeServices, RunnerOrder};
@@ -61,6 +62,9 @@ impl Services {
         let own = self.own_services();
         match query {
             FileQuery::Names => Ok(FileAnswer::Names(self.names(&own))),
+            FileQuery::Text(name) if self.main_named(&name).is_some() => {
+                Err(format!("on {node}, the command line defines {name}, and that is never sent"))
+            }
             FileQuery::Text(name) if own.services.contains_key(&name) => {
                 let text = self.text_in_force(&name).map_err(|why| format!("on {node}, {why}"))?;
                 log::info!("sending the file of service {name} to {peer}");
@@ -74,12 +78,20 @@ impl Services {
     pub(crate) fn secrets(&self) -> Result<Vec<String>, String> {
         let mut secrets = Vec::new();
         for name in self.own_services().services.keys() {
-            let text = self.text_in_force(name).map_err(|why| format!("service {name}: {why}"))?;
+            let text = match self.main_named(name) {
+                Some(main) => main.text.clone(),
+                None => self.text_in_force(name).map_err(|why| format!("service {name}: {why}"))?,
+            };
             let found = masks::in_service(&text)
                 .ok_or_else(|| format!("the file of service {name} cannot be parsed"))?;
             secrets.extend(found);
         }
         Ok(secrets)
+    }
+
+    /// Returns the definition of the service `name` if it comes from the command line.
+    fn main_named(&self, name: &str) -> Option<&MainDefinition> {
+        if name == main_service::NAME { self.main.as_ref() } else { None }
     }
 
     /// Builds the answer to `FileQuery::Names`. `own` holds this node's current services.

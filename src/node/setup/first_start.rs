@@ -331,7 +331,7 @@ fn gather(
 
     // The roll call would send such an entry to the name servers, and report it as unreachable.
     let secret = flags.secret()?;
-    if let Some(position) = peers.position_of(|word| secret.is(word)) {
+    if let Some(position) = peers.position_of(|word| secret.is_in(word)) {
         let why = format!("entry {position} contains the secret: remove it from the list");
         return Err(flags.invalid("peers", &why));
     }

@@ -63,7 +63,7 @@ pub(super) fn gather(
     let keys = Keys::generate(&roll.node);
     let config =
         tls::calling_roll(&keys).map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
-    let mut room = WaitingRoom::open(paths, &plan.settings.listen, roll, &keys)?;
+    let mut room = WaitingRoom::open(paths, &plan.settings, roll, &keys)?;
 
     // The state directory is not locked meanwhile, so `quorate join` may create the state too.
     while !has_state(paths)? {

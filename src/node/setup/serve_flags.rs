@@ -6,12 +6,15 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use log::LevelFilter;
+use quorate_config::settings::node::{self, NodeSettings};
 use quorate_config::settings::peer_list::PeerList;
 use quorate_config::wire::environment::SECRET;
 use quorate_config::wire::roll_call::{FoundingSecret, SECRET_MIN};
 use quorate_config::wire::stray_secret;
 use quorate_config::wire::token::TokenFrom;
+use quorate_protocol::types::NodeId;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::trusted_path::volume::SharedTop;
 
 use crate::storage::config_files;
 
@@ -132,6 +135,16 @@ impl ServeFlags {
             let why = format!("the secret in {origin} has fewer than {SECRET_MIN} characters");
             Failure::new(Exit::Config, format!("{why}. {ADVICE}"))
         })
+    }
+
+    /// Returns what `shared_top` of the node.yaml that a first start writes will be.
+    pub(crate) fn shared_top(&self) -> Result<SharedTop, Failure> {
+        let mut settings = NodeSettings::new(NodeId::new("new").expect("the name is valid"));
+        if let Some(value) = self.value("may-move") {
+            node::set(&mut settings, "may_move", &value, &self.name("may-move"))
+                .map_err(|error| Failure::new(Exit::Config, error.to_string()))?;
+        }
+        Ok(settings.shared_top())
     }
 
     /// Returns the level that overrides `log.level` of node.yaml, if there is one.

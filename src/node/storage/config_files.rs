@@ -3,9 +3,9 @@
 //! rewritten.
 
 use std::fmt::Display;
-use std::fs::{self, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 
 use quorate_config::settings::{self, ReadError};
@@ -16,6 +16,11 @@ use rustix::io::Errno;
 
 /// Returns the text of the file at `path`, or `None` if the file does not exist.
 pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
+    open_if_there(path)?.map(|file| text_of(file, &path.display())).transpose()
+}
+
+/// Opens the file at `path` for [`text_of`]. Returns `None` if the file does not exist.
+pub(crate) fn open_if_there(path: &Path) -> Result<Option<File>, Failure> {
     // `O_NONBLOCK` prevents the open from blocking if the path is a FIFO.
     let nonblock = i32::try_from(OFlags::NONBLOCK.bits()).expect("a small flag");
     let file = match OpenOptions::new().read(true).custom_flags(nonblock).open(path) {
@@ -34,7 +39,7 @@ pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
     // yet.
     rustix::fs::fcntl_setfl(&file, OFlags::empty())
         .map_err(|errno| cannot_read(&path.display(), &errno.into()))?;
-    text_of(file, &path.display()).map(Some)
+    Ok(Some(file))
 }
 
 /// Reads all text from stdin.
@@ -51,7 +56,8 @@ fn is_inherited(path: &Path) -> bool {
         || path.starts_with("/proc/self/fd")
 }
 
-fn text_of(input: impl Read, shown: &dyn Display) -> Result<String, Failure> {
+/// Reads all text from `input`, which errors refer to as `shown`.
+pub fn text_of(input: impl Read, shown: &dyn Display) -> Result<String, Failure> {
     settings::read_text(input, &shown.to_string()).map_err(|error| match error {
         ReadError::Io(error) => cannot_read(shown, &error),
         ReadError::TooLarge(message) => Failure::new(Exit::BadData, message),
@@ -91,7 +97,7 @@ fn cannot_make(path: &Path, error: &io::Error) -> Failure {
 /// Creates the file atomically, because a partial file would be mistaken for the administrator's
 /// configuration after a crash.
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
-    fs::create_dir_all(atomic_file::folder_of(path))?;
+    DirBuilder::new().recursive(true).mode(0o755).create(atomic_file::folder_of(path))?;
     if fs::symlink_metadata(path).is_ok() {
         return Err(Errno::EXIST.into());
     }

@@ -2,7 +2,7 @@
 //! and permissions of each file are checked before the file is read. Files are replaced atomically,
 //! so that a crash leaves either the complete old file or the complete new one (R1).
 
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -51,9 +51,16 @@ impl StateDir {
     /// in use by another process. In that case nothing was changed, except that the read permission
     /// of other users may have been removed.
     pub fn open(path: &Path) -> Result<Self, Failure> {
-        let mut directory = Self::open_read_only(path)?;
-        directory.lock = Some(lock(path, &directory.handle)?);
-        Ok(directory)
+        Self::open_read_only(path)?.locked()
+    }
+
+    /// Like `open`, for a directory that is already open as `handle`.
+    pub(crate) fn of_handle(path: &Path, handle: OwnedFd) -> Result<Self, Failure> {
+        Self::checked(path, handle)?.locked()
+    }
+
+    fn locked(self) -> Result<Self, Failure> {
+        Ok(Self { lock: Some(lock(&self.path, &self.handle)?), ..self })
     }
 
     /// Opens the directory at `path` without locking it. This works even while another process uses
@@ -62,6 +69,10 @@ impl StateDir {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let handle = rustix::fs::open(path, flags, Mode::empty())
             .map_err(|errno| cannot_open_directory(path, errno))?;
+        Self::checked(path, handle)
+    }
+
+    fn checked(path: &Path, handle: OwnedFd) -> Result<Self, Failure> {
         let found =
             fstat(&handle).map_err(|errno| system_failure("cannot look at", path, errno))?;
         make_private(path, &handle, found.st_uid, found.st_mode)?;
@@ -80,8 +91,8 @@ impl StateDir {
         if !path.exists()
             && let Some(parent) = path.parent()
         {
-            std::fs::create_dir_all(parent).map_err(cannot_create)?;
-            std::fs::DirBuilder::new().mode(0o700).create(path).map_err(cannot_create)?;
+            DirBuilder::new().recursive(true).mode(0o755).create(parent).map_err(cannot_create)?;
+            DirBuilder::new().mode(0o700).create(path).map_err(cannot_create)?;
         }
         Self::open(path)
     }

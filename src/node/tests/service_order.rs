@@ -14,6 +14,7 @@
 //! | `reload` | a reload | if the node's previous file was the wanted definition |
 //! | `restart` | a start of the node | as for `reload`, unless the file is an earlier definition |
 
+use quorate_config::settings::main_service::COMMAND_LINE;
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord};
@@ -419,4 +420,42 @@ fn the_position_command_is_removed_with_its_service_or_key_but_not_by_a_lost_fil
     // service file, or if the service is removed only on a follower.
     assert!(!is_removed_after(|cluster| cluster.reload("alpha", None)));
     assert!(!is_removed_after(|cluster| cluster.choose("bravo", None)));
+}
+
+/// R302
+#[test]
+fn a_command_line_is_never_compared_with_a_file_in_either_direction() {
+    let mut cluster = Cluster::new();
+    let outdated = |cluster: &Cluster| {
+        let entries = cluster.record.nodes.values().map(|node| &node.services["web"]);
+        entries.filter(|entry| cluster.record.is_outdated("web", entry)).count()
+    };
+
+    for digest in [COMMAND_LINE, "2"] {
+        for node in ["charlie", "bravo", "alpha"] {
+            cluster.restart(node, Some(digest));
+            assert_eq!((outdated(&cluster), cluster.conflicts()), (0, vec![]));
+        }
+    }
+    assert_eq!(cluster.wanted(), "2");
+}
+
+/// R302
+#[test]
+fn a_command_line_ends_a_removal_and_the_first_file_after_it_is_compared_again() {
+    let mut cluster = Cluster::new();
+    for node in ["alpha", "bravo", "charlie"] {
+        cluster.choose(node, None);
+    }
+    assert_eq!(cluster.wanted(), "removed");
+
+    for node in ["charlie", "bravo", "alpha"] {
+        cluster.restart(node, Some(COMMAND_LINE));
+        assert_eq!(cluster.wanted(), COMMAND_LINE);
+    }
+    assert!(cluster.is_required());
+
+    cluster.restart("charlie", Some("1"));
+    cluster.restart("bravo", Some("3"));
+    assert_eq!((cluster.wanted(), cluster.conflicts()), ("1", vec!["bravo"]));
 }

@@ -168,13 +168,13 @@ impl Node {
             adaptive.note_delay(from, lateness.max(round_trip.unwrap_or_default()));
         }
 
-        // A voter has announced that it will exit. If this master has resources to clean up
-        // (`is_holder`), the voter waits for the master's reply before it exits (R168). Send that
-        // reply at once, in a heartbeat.
+        // A voter has announced that it will exit. If this master needs a majority while it stops,
+        // the voter waits for the master's reply before it exits (R168). Send that reply at once,
+        // in a heartbeat.
         let has_just_announced_exit = !was_exiting && self.voter.is_exiting(from);
         if let Role::Master(master) = &mut self.role
             && has_just_announced_exit
-            && self.voter.departure.is_holder
+            && self.voter.departure.needs_majority()
         {
             master.heartbeat_new_peer(&mut self.voter, from, now);
         }

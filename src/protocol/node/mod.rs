@@ -279,6 +279,13 @@ impl Node {
         self
     }
 
+    /// Declares that the node has the program of `quorate serve -- CMD`. The voters then let that
+    /// program finish before so many of them exit that no majority remains (R168).
+    pub fn with_main_program(mut self) -> Self {
+        self.voter.departure.has_main_program = true;
+        self
+    }
+
     /// Sets whether the node has a `position` command. This can change at runtime, because the
     /// command may belong to a service that is added or removed.
     pub fn set_position_command(&mut self, has_command: bool) {

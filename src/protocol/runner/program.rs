@@ -4,14 +4,18 @@ use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The working directory, variables and log of a `command` step. Each field is the key of the same
-/// name in the service file.
+/// The working directory, variables and log of a `command` step. Each field but the last is the key
+/// of the same name in the service file.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ProgramSetup {
     pub dir: Option<String>,
     pub env: BTreeMap<String, String>,
     pub env_file: Option<String>,
     pub log: Option<String>,
+    /// Whether this is the program of `quorate serve -- CMD`. It starts with the daemon's directory,
+    /// variables and umask, and may belong to any account.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_from_command_line: bool,
 }
 
 /// How a program is asked to stop. This has no effect on the SIGKILL at its deadline.

@@ -2,7 +2,8 @@
 //!
 //! A master that has resources to clean up needs a majority for two things while it stops. It has
 //! to renew its lease during a slow stop, and it has to commit that the stop succeeded. Without
-//! that commit, the next master would fence it or raise an alarm.
+//! that commit, the next master would fence it or raise an alarm. The first reason also applies to a
+//! master with a program on its command line, because such nodes are often stopped all at once.
 //!
 //! A voter therefore announces its exit to such a master. If the master replies that no majority
 //! would be left, the voter stays until the master has released its term.
@@ -31,6 +32,8 @@ pub(crate) struct Departure {
     /// afterwards. Such a node is called a *holder*. This is a property of the node, and is true
     /// even before it first becomes master and is listed in the cluster's replicated state.
     pub(crate) is_holder: bool,
+    /// Whether this node has the program of `quorate serve -- CMD`.
+    pub(crate) has_main_program: bool,
     /// When this node told the master that it is about to exit. This stays `None` if the daemon
     /// only restarts.
     pub(crate) announced: Option<Moment>,
@@ -39,13 +42,19 @@ pub(crate) struct Departure {
     pub(crate) recorded_end: Option<Term>,
 }
 
+impl Departure {
+    /// Whether this node, as master, needs a majority while it stops.
+    pub(crate) fn needs_majority(&self) -> bool {
+        self.is_holder || self.has_main_program
+    }
+}
+
 impl NodeState {
     /// Whether so many voters have announced their exit that no majority would remain.
     ///
-    /// Always false if this node has no resources to clean up. Only a master with such resources
-    /// needs a majority while it stops.
+    /// Always false if this node, as master, needs no majority while it stops.
     pub(crate) fn is_losing_majority(&self, now: Moment) -> bool {
-        if !self.departure.is_holder || !self.keeps(Rule::LastVoterWaits) {
+        if !self.departure.needs_majority() || !self.keeps(Rule::LastVoterWaits) {
             return false;
         }
 
@@ -54,12 +63,12 @@ impl NodeState {
         leaving > 0 && self.reachable_voter_count(now) - leaving < self.members().majority()
     }
 
-    /// Returns what this master requires of a voter that wants to exit. Returns `None` if it has
-    /// nothing to clean up, or only holds the lease without running services.
+    /// Returns what this master requires of a voter that wants to exit. Returns `None` if it needs
+    /// no majority to stop, or only holds the lease without running services.
     pub(crate) fn exit_rule(&self, now: Moment) -> Option<ExitRule> {
         let is_passive = self.activity == Activity::Idle
             && (self.is_suspended() || self.other_incumbent().is_some());
-        if !self.departure.is_holder || is_passive {
+        if !self.departure.needs_majority() || is_passive {
             return None;
         }
 

@@ -50,11 +50,12 @@ use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
 use quorate_protocol::types::Moment;
 use rustix::event::{PollFd, PollFlags};
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, OFlags, flock};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
@@ -713,7 +714,9 @@ impl<'a> HookSupervisor<'a> {
 /// supervisor can hold the lock, so none is needed.
 fn open_lock(path: &OsString) -> io::Result<Option<File>> {
     use io::ErrorKind::{NotFound, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
-    match File::options().create(true).append(true).open(path) {
+    // On a shared volume, another account could make the path lead to a link of its own.
+    let no_follow = i32::try_from(OFlags::NOFOLLOW.bits()).expect("a small flag");
+    match File::options().create(true).append(true).custom_flags(no_follow).open(path) {
         Err(error) if matches!(error.kind(), ReadOnlyFilesystem | StorageFull | QuotaExceeded) => {
             match File::open(path) {
                 Err(error) if error.kind() == NotFound => Ok(None),

@@ -12,4 +12,5 @@ pub(crate) mod trusted_path;
 mod installation;
 mod thread;
 mod time_zone;
+mod users;
 mod volatility;

@@ -4,7 +4,9 @@
 mod addresses;
 mod celery;
 mod cleanup;
+pub(crate) mod command_line;
 mod commands;
+mod directories;
 mod findings;
 mod fitness;
 mod holders;

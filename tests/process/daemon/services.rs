@@ -1,6 +1,8 @@
 //! Tests of services with real daemons. Each daemon starts its own service runner.
 
+mod command_line;
 mod deploys;
+mod directories;
 mod order;
 mod resident;
 mod secrets;

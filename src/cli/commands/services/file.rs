@@ -5,19 +5,22 @@
 
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
 use quorate_node::runner::files;
+use quorate_node::storage::config_files;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::trusted_path::volume::{self, SharedTop};
+use quorate_system::trusted_path::{self, Owners};
 
 use crate::edit::lock::EditLock;
-use crate::input;
 use crate::terminal::console::Console;
+use crate::{init_service, input};
 
 /// How long a command waits for the lock on the service files.
 const LOCKED_WITHIN: Duration = Duration::from_secs(30);
@@ -73,6 +76,35 @@ pub(crate) fn read(path: &Path, name: &str) -> Result<String, Failure> {
         return Err(Failure::new(Exit::NoInput, message));
     }
     input::read(path)
+}
+
+/// Reads this node's file for the service `name`, for a command that runs or rewrites its content.
+/// On a volume that others can change, the file must be one that the service runner would accept.
+pub(crate) fn read_installed(paths: &Paths, name: &str) -> Result<String, Failure> {
+    let path = file_of(paths, name);
+    let owners = owners_for_runner(paths);
+    if volume::shared_top_of(&path, owners).is_none() || !path.exists() {
+        return read(&path, name);
+    }
+
+    let file = volume::open(&path, owners, SharedTop::Accepted)
+        .map_err(|why| Failure::new(Exit::Permission, why.to_string()))?;
+    config_files::text_of(file, &path.display())
+}
+
+/// Returns the accounts whose files the service runner of this node trusts.
+pub(super) fn owners_for_runner(paths: &Paths) -> Owners {
+    const ROOT: u32 = 0;
+    if init_service::runner_of(paths).is_some() {
+        return Owners::RootAnd(ROOT);
+    }
+
+    // The daemon starts the runner as its own user, who owns the state directory. That proves
+    // nothing if another account could have put the directory there.
+    let state = &paths.state_dir.path;
+    let of_state = state.metadata().map(|it| Owners::RootAnd(it.uid())).ok();
+    let is_credible = |owners: &Owners| trusted_path::check_owners_for(state, *owners, "").is_ok();
+    of_state.filter(is_credible).unwrap_or_else(Owners::of_this_process)
 }
 
 /// Atomically writes a service file with the permissions `mode`, and creates its directory if

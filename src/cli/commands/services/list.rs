@@ -9,6 +9,7 @@ use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_system::failure::Exit;
 use serde::Serialize;
 
+use super::command_line;
 use super::file::{file_of, read};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
@@ -51,6 +52,9 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         if let Some(name) = selection.detailed() {
             match masked_file(paths, name) {
                 Ok(text) => console.print(&text)?,
+                Err(_) if command_line::defines(&status, name) => {
+                    console.note(command_line::EXPLANATION)
+                }
                 Err(why) => console.note(&format!("the service file is not shown: {why}")),
             }
         }

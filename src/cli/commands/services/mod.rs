@@ -14,6 +14,7 @@
 //! | `remove` | `service remove`, which deletes this node's file |
 //! | `control` | `service stop`, `start` and `restart`, which act on the whole cluster |
 //! | `file` | reads, writes and deletes service files |
+//! | `command_line` | recognizes the service of `quorate serve -- CMD`, which has no file |
 //! | `preflight` | checks whether this node could run a service |
 //! | `rollout` | puts a changed file into effect, on this node and in the cluster |
 
@@ -22,6 +23,7 @@ mod write;
 mod remove;
 pub(crate) mod control;
 mod file;
+pub(super) mod command_line;
 mod preflight;
 mod rollout;
 
@@ -34,18 +36,19 @@ use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::ServiceReport;
 use quorate_node::runner::{self, StartedBy, helper};
 use quorate_system::failure::{Exit, Failure};
+use rustix::process::Pid;
 
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::{Internal, Services};
 use crate::command::{
     Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, UNDECIDED, UNREACHABLE,
-    WAIT, action, spec, switch,
+    WAIT, action, option, spec, switch,
 };
 use crate::query::selection::SELECTING;
 
 pub use file::{FileBase, file_of};
-pub(super) use file::{delete, lock, read, store, unchanged};
+pub(super) use file::{delete, lock, read, read_installed, store, unchanged};
 pub use list::ServicesReport;
 pub(super) use preflight::{conflicts, examine, print_results, run_preflight, trial};
 pub(super) use rollout::{activate, missing_pull, put_into_effect};
@@ -63,11 +66,13 @@ const FORCE: Flag = switch("force", "write the file although this node could not
 // Exit codes, with their descriptions for the help.
 const NOT_IN_EFFECT: (u8, &str) =
     (75, "the file is written, but not in effect yet; see the message");
+const HAS_NO_FILE: (u8, &str) = (1, "the service is the CMD of `quorate serve`");
 const NEEDS_ROOT: (u8, &str) = (77, "permission denied: run it as root");
 const REJECTED_OR_FAILED: (u8, &str) = (1, "rejected, or the service has failed; see the message");
 
 /// The exit codes of `service add` and `service set`.
 const WRITE_EXITS: &[(u8, &str)] = &[
+    HAS_NO_FILE,
     (65, "the file would be invalid; see the message"),
     (66, "there is no such service"),
     (73, "the file cannot be written"),
@@ -134,7 +139,7 @@ pub(super) const REMOVE: CommandSpec = CommandSpec {
             node again. `service pull` then deletes its file on the other nodes. On any\n\
             other node, the command only deletes the local file. While the cluster has the\n\
             service, a node without it becomes master only as the last resort.",
-    exits: &[(73, "the file cannot be deleted"), NOT_IN_EFFECT, NEEDS_ROOT],
+    exits: &[HAS_NO_FILE, (73, "the file cannot be deleted"), NOT_IN_EFFECT, NEEDS_ROOT],
     examples: "quorate service remove web",
     ..spec("service remove", Services, "remove a service", remove::parse)
 };
@@ -185,10 +190,18 @@ pub(super) const RESTART: CommandSpec = CommandSpec {
 
 /// The internal command that runs the service runner.
 pub(super) const RUNNER: CommandSpec = CommandSpec {
-    flags: &[switch("child", "end with the daemon that has started it")],
+    flags: &[
+        option("child-of", "PID", "end with the daemon that has started it"),
+        switch("with-program", "read that daemon's program from standard input"),
+    ],
     access: Access::Daemon,
     ..spec(runner::NAME, Internal, "run the services of this node", |args| {
-        let started_by = if args.has("child") { StartedBy::Daemon } else { StartedBy::Init };
+        let daemon = args.number("child-of")?.and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
+        let started_by = match daemon {
+            Some(daemon) if args.has("with-program") => StartedBy::DaemonWithProgram(daemon),
+            Some(daemon) => StartedBy::Daemon(daemon),
+            None => StartedBy::Init,
+        };
         action(move |paths, _| {
             runner::run(paths, started_by)
                 .map(|()| Exit::Done)

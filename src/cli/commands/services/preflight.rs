@@ -11,13 +11,15 @@ use quorate_config::settings::paths::{Paths, ResolvedPath};
 use quorate_config::settings::service::{self, Service, ServiceAddress};
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::{RECORDED_ADDRESSES_MAX, ServiceState};
+use quorate_node::runner;
 use quorate_node::runner::trial::{Trial, TrialResult};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
-use super::file::{file_of, io_failure};
+use super::file::{file_of, io_failure, owners_for_runner};
 use super::{POLL_EVERY, REPLICATION_TIMEOUT};
 use crate::client::{self, ANSWER_LIMIT};
+use crate::init_service;
 use crate::terminal::console::Console;
 use crate::terminal::style::Tone;
 
@@ -94,7 +96,20 @@ pub(crate) fn examine(
         own_addresses.extend(installed.addresses.iter().map(|address| address.ip));
     }
 
-    trial.examine(service, &service::directory(&paths.config.path), &own_addresses)
+    let mut results =
+        trial.examine(service, &service::directory(&paths.config.path), &own_addresses);
+    results.extend(check_directories(paths, trial).err().map(TrialResult::Error));
+    results
+}
+
+/// Checks that the service runner would accept the directory of the service files, and its own.
+fn check_directories(paths: &Paths, trial: &Trial) -> Result<(), String> {
+    let owners = owners_for_runner(paths);
+    trial.check_directory(&service::directory(&paths.config.path), owners)?;
+    if init_service::runner_of(paths).is_some() {
+        return Ok(());
+    }
+    trial.check_directory(&runner::directory_of_child(paths), owners)
 }
 
 /// Returns an error for each of the `addresses` of the service `name` that another machine uses. An

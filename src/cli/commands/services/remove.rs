@@ -7,7 +7,7 @@ use quorate_system::failure::Exit;
 
 use super::file::{delete, file_of, lock};
 use super::rollout::{advise_pull, put_into_effect, record_as_wanted};
-use super::{find, service_name};
+use super::{command_line, find, service_name};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
@@ -20,6 +20,10 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
 }
 
 fn remove(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outcome {
+    if command_line::status_without_file(paths, name).is_some() {
+        return Err(command_line::refusal_to_remove());
+    }
+
     let lock = lock(&file_of(paths, name), console);
     let had_file = delete(paths, name)?;
     drop(lock);
@@ -32,6 +36,10 @@ fn remove(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outcome {
     // There is nothing more to do if the daemon is not running, or if no node has the service.
     let Some(status) = put_into_effect(paths, name, console)? else { return Ok(Exit::Done) };
     let Some(report) = find(&status, name) else { return Ok(Exit::Done) };
+    if command_line::defines(&status, name) {
+        console.note(&format!("note: the service stays. {}", command_line::EXPLANATION));
+        return Ok(Exit::Done);
+    }
 
     // On the master, deleting the file removes the service from the cluster. `record_as_wanted`
     // commits that removal.

@@ -151,6 +151,9 @@ pub(crate) fn missing_pull(status: &StatusReport, id: &str) -> Option<String> {
 fn reason_to_pull(service: &ServiceReport, id: &str) -> Option<String> {
     let name = &service.name;
     let copy = service.on(id)?;
+    if service.is_from_command_line() {
+        return None;
+    }
 
     // Advise a pull if the node lacks the service. The exception is a `pending` service, which was
     // added on a follower and has not reached any master yet.

@@ -23,10 +23,10 @@ use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
 use super::control::is_listed_as_stopped;
-use super::file::{FileBase, file_of, read, store, unchanged};
+use super::file::{FileBase, file_of, read_installed, store, unchanged};
 use super::preflight::run_preflight;
 use super::rollout::{activate, advise_pull, record_as_wanted};
-use super::{POLL_EVERY, REPLICATION_TIMEOUT, fetch_report, find, service_name};
+use super::{POLL_EVERY, REPLICATION_TIMEOUT, command_line, fetch_report, find, service_name};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
@@ -74,9 +74,11 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         assignment::pairs(service::file().top, &operands, None).map_err(|why| args.error(why))?;
     let added_text = service_edit::added(&pairs).map_err(|why| args.error(why))?;
 
+    let service = name.clone();
     let attempt = move |paths: &Paths, console: &mut Console<'_>| {
         let path = file_of(paths, &name);
-        let old = if is_add && !path.exists() { String::new() } else { read(&path, &name)? };
+        let old =
+            if is_add && !path.exists() { String::new() } else { read_installed(paths, &name)? };
 
         // Convert the old file to its canonical spelling before editing it. That fails if the file
         // is invalid. Edit it as it is in that case, because the arguments may repair it.
@@ -122,6 +124,15 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
     };
 
     action(move |paths, console| {
+        // A node without CMD may get a file, so that the nodes can change to files one by one.
+        let has_own_program = command_line::status_for(paths, &service)
+            .is_some_and(|status| command_line::is_own(&status, &service));
+        if has_own_program
+            || (!is_add && command_line::status_without_file(paths, &service).is_some())
+        {
+            return Err(command_line::refusal_to_change());
+        }
+
         for _ in 0..ATTEMPTS_MAX {
             match attempt(paths, console)? {
                 FileBase::Current => return Ok(Exit::Done),
@@ -261,7 +272,8 @@ fn advise_other_nodes(
     // Collect the nodes that should pull the file. A node whose release does not support services
     // cannot do so, and only gets a note.
     let mut outdated = Vec::new();
-    for copy in report.nodes.iter().filter(|copy| copy.digest.as_ref() != new_digest) {
+    let with_files = report.nodes.iter().filter(|copy| !copy.is_from_command_line());
+    for copy in with_files.filter(|copy| copy.digest.as_ref() != new_digest) {
         if copy.problem == Some(ServiceProblem::OlderRelease) {
             console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", copy.node));
         } else {

@@ -1,6 +1,7 @@
 //! Builds the command line, the environment and the timeout for each program of a step.
 
 use std::ffi::OsString;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::settings::duration;
@@ -75,6 +76,11 @@ impl StepRun {
     pub(super) fn run_spec(&self) -> Option<RunSpec> {
         let Step::Command { setup, stop_request, .. } = &self.applied.step else { return None };
         let mut environment = self.environment(Task::Start);
+        if setup.is_from_command_line {
+            // The daemon's own values apply instead of these defaults.
+            let defaults = environment::plain();
+            environment.retain(|(name, _)| defaults.iter().all(|(default, _)| name != default));
+        }
         environment.push(program::setup_variable(setup));
 
         Some(RunSpec {
@@ -114,4 +120,14 @@ impl StepRun {
 pub(super) fn command_line(step: &Step) -> Option<Vec<OsString>> {
     let Step::Command { command, user, .. } = step else { return None };
     Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
+}
+
+/// Returns the daemon's variables if `step` is the program of `quorate serve -- CMD`.
+pub(super) fn inherited_variables(
+    step: &Step,
+    host: &StepHost,
+) -> Option<Arc<[(OsString, OsString)]>> {
+    let Step::Command { setup, .. } = step else { return None };
+    let runner = host.runner.as_ref()?;
+    setup.is_from_command_line.then(|| Arc::clone(&runner.daemon_variables))
 }

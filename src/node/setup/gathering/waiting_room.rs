@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use log::Level;
+use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::wire::control::Response;
 use quorate_config::wire::control_frame;
@@ -58,13 +59,14 @@ struct WaitingNode {
 }
 
 impl WaitingRoom {
-    /// Listens for peers on `listen`, and for commands on the control socket.
+    /// Listens for peers as `settings` say, and for commands on the control socket.
     pub(super) fn open(
         paths: &Paths,
-        listen: &str,
+        settings: &NodeSettings,
         roll: &Roll,
         keys: &Keys,
     ) -> Result<Self, Failure> {
+        let listen = &settings.listen;
         let mut sockets = ListenSockets::open(listen);
         if let Some(error) = sockets.lasting_error() {
             let what = format!("{} cannot listen on {listen}", roll.node);
@@ -77,7 +79,7 @@ impl WaitingRoom {
             paths: paths.clone(),
             roll: roll.clone(),
             tls,
-            control: ControlSocket::bind(&paths.socket.path)?,
+            control: ControlSocket::bind(&paths.socket.path, settings.shared_top())?,
             status: Mutex::new(status(roll, "its peers have not answered yet")),
             founder_key: Mutex::new(None),
             is_closed: AtomicBool::new(false),

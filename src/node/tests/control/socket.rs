@@ -27,6 +27,7 @@ use quorate_protocol::effects::Input;
 use quorate_system::clock;
 use quorate_system::failure::Exit;
 use quorate_system::poll::{Deadline, Interest, wait};
+use quorate_system::trusted_path::volume::SharedTop;
 use quorate_system::users;
 
 use crate::tests::core::driver::{PATIENCE, running, running_from, wait_for};
@@ -41,7 +42,8 @@ pub(crate) fn served(test_dir: &TestDir) -> Arc<ControlSocket> {
 
 /// Binds a control socket and serves it for `driver` on a new thread.
 pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocket> {
-    let socket = Arc::new(ControlSocket::bind(&test_dir.paths().socket.path).unwrap());
+    let socket =
+        Arc::new(ControlSocket::bind(&test_dir.paths().socket.path, SharedTop::Refused).unwrap());
     let settings = NodeSettings::new(node("alpha"));
     let sink = Arc::clone(&driver);
     let fitness =
@@ -378,7 +380,7 @@ fn the_socket_is_refused_in_a_world_writable_directory_unless_it_is_sticky() {
     let test_dir = TestDir::new();
     for (mode, is_refused) in [(0o777, true), (0o702, true), (0o770, false), (0o1777, false)] {
         chmod(&test_dir.path("."), mode);
-        let outcome = ControlSocket::bind(&test_dir.path("quorate.sock"));
+        let outcome = ControlSocket::bind(&test_dir.path("quorate.sock"), SharedTop::Refused);
         let code = outcome.as_ref().err().map(|failure| failure.exit);
         assert_eq!(code, is_refused.then_some(Exit::Permission), "{mode:o}");
     }
@@ -392,8 +394,8 @@ fn a_stale_socket_is_replaced_but_a_socket_in_use_is_not() {
     // Leave a socket file behind on which no process listens.
     drop(UnixListener::bind(&path).unwrap());
 
-    let in_use = ControlSocket::bind(&path).unwrap();
-    let failure = ControlSocket::bind(&path).unwrap_err();
+    let in_use = ControlSocket::bind(&path, SharedTop::Refused).unwrap();
+    let failure = ControlSocket::bind(&path, SharedTop::Refused).unwrap_err();
     assert_eq!(failure.exit, Exit::TryAgain);
 
     in_use.remove();
@@ -407,7 +409,10 @@ fn a_regular_file_at_the_socket_path_is_left_alone() {
     let path = test_dir.path("quorate.sock");
     fs::write(&path, b"precious").unwrap();
 
-    assert_eq!(ControlSocket::bind(&path).unwrap_err().exit, Exit::CannotCreate);
+    assert_eq!(
+        ControlSocket::bind(&path, SharedTop::Refused).unwrap_err().exit,
+        Exit::CannotCreate
+    );
     assert_eq!(fs::read(&path).unwrap(), b"precious");
 }
 
@@ -416,9 +421,9 @@ fn a_regular_file_at_the_socket_path_is_left_alone() {
 fn removing_a_socket_does_not_delete_another_socket_at_the_same_path() {
     let test_dir = TestDir::new();
     let path = test_dir.path("quorate.sock");
-    let first = ControlSocket::bind(&path).unwrap();
+    let first = ControlSocket::bind(&path, SharedTop::Refused).unwrap();
     fs::rename(&path, test_dir.path("moved")).unwrap();
-    let _second = ControlSocket::bind(&path).unwrap();
+    let _second = ControlSocket::bind(&path, SharedTop::Refused).unwrap();
 
     first.remove();
     assert!(path.exists());
@@ -429,7 +434,7 @@ fn removing_a_socket_does_not_delete_another_socket_at_the_same_path() {
 fn the_socket_and_its_new_directory_are_inaccessible_to_other_users() {
     let test_dir = TestDir::new();
     let path = test_dir.paths().socket.path;
-    let _socket = ControlSocket::bind(&path).unwrap();
+    let _socket = ControlSocket::bind(&path, SharedTop::Refused).unwrap();
 
     let mode = |path: &std::path::Path| fs::metadata(path).unwrap().permissions().mode();
     // Users outside the group have no access to the socket (mask 0o007) or to its directory. In
@@ -442,7 +447,7 @@ fn the_socket_and_its_new_directory_are_inaccessible_to_other_users() {
 #[test]
 fn a_socket_path_that_is_too_long_is_refused_with_advice() {
     let path = TestDir::new().path(&"x".repeat(200));
-    let failure = ControlSocket::bind(&path).unwrap_err();
+    let failure = ControlSocket::bind(&path, SharedTop::Refused).unwrap_err();
     assert_eq!(failure.exit, Exit::Config);
     assert!(failure.message.contains("--socket"), "{failure}");
 }
@@ -466,7 +471,7 @@ fn a_group_id_is_looked_up_by_exact_name_in_the_group_file() {
 fn a_socket_in_a_world_readable_directory_admits_its_own_user() {
     let test_dir = TestDir::new();
     chmod(&test_dir.path("."), 0o755);
-    let socket = ControlSocket::bind(&test_dir.path("quorate.sock")).unwrap();
+    let socket = ControlSocket::bind(&test_dir.path("quorate.sock"), SharedTop::Refused).unwrap();
     assert!(socket.admits(&connect(&socket)).unwrap());
 }
 

@@ -353,11 +353,15 @@ fn a_secret_that_passes_for_an_entry_an_argument_or_a_path_is_rejected_and_not_q
     let cluster = listed(2);
     let alpha = &cluster.nodes[0];
     let list = format!("alpha=localhost,{SECRET}=localhost:1");
+    let glued = format!("alpha=localhost,bravo{SECRET}=localhost:1");
+    let variable = format!("QUORATE_SECRET={SECRET}");
     let home = format!("QUORATE_HOME={} {SECRET}", alpha.home.display());
 
     for (outcome, code, message) in [
         (alpha.ask(&["serve", "--peers", &list]), 78, "entry 2 contains the secret"),
-        (alpha.ask(&["serve", "--peers", "a=b,c=d", SECRET]), 2, "unexpected argument <not shown"),
+        (alpha.ask(&["serve", "--peers", &glued]), 78, "entry 2 contains the secret"),
+        (alpha.ask(&["serve", "--", &variable, "true"]), 66, "sets a variable"),
+        (alpha.ask(&["serve", "--peers", "a=b,c=d", SECRET]), 2, "unexpected argument"),
         (run(&alpha.prefix, ["env", &home, QUORATE, "serve"]), 78, "QUORATE_HOME contains"),
     ] {
         assert!(!outcome.stderr.contains(SECRET), "{outcome:?}");

@@ -1,0 +1,171 @@
+//! Tests of nodes in the folder of an ordinary user, and on the volumes of containers.
+//!
+//! Each test is a script that runs as root in namespaces of its own. It has the users anna and eve,
+//! each with a private group, and `as USER COMMAND` runs a command as one of them.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt, chown};
+
+use rustix::fs::{XattrFlags, setxattr};
+use rustix::process::geteuid;
+use tempfile::TempDir;
+
+use crate::lab::support::network::{apart, require};
+use crate::support::command::{QUORATE, copy_program, run};
+use crate::support::pages::{self, Piece};
+use crate::support::skipping::skip;
+
+const ANNA: u32 = 4711;
+const EVE: u32 = 4712;
+
+const PRELUDE: &str = r#"
+ip link set lo up
+printf 'root:x:0:0::/:\nanna:x:4711:4711::/:\neve:x:4712:4712::/:\n' > passwd
+printf 'root:x:0:\nanna:x:4711:\neve:x:4712:\nteam:x:4713:anna,eve\n' > group
+mount --bind passwd /etc/passwd; mount --bind group /etc/group
+PATH=$PWD:$PATH
+umask 002
+as() { user=$1; shift; setpriv --reuid $user --regid $user --init-groups "$@"; }
+await() { for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.1; done; "$@"; }
+q() { as $who quorate --home $home "$@"; }
+serve() { q serve --cluster shop --name a --advertise 127.0.0.1:9901 --http off "$@"; }
+stop() { kill $(cat $home/state/lock); wait; }
+runs() { q service list | grep -q "^$1  *running"; }
+"#;
+
+/// Creates the directory in which a script runs. It has a copy of quorate that all users can reach.
+fn place() -> Option<TempDir> {
+    if !geteuid().is_root() {
+        skip("only root can act as other users");
+        return None;
+    }
+    require(&["ip", "openssl", "setpriv"])?;
+
+    let place = tempfile::tempdir().unwrap();
+    fs::set_permissions(place.path(), Permissions::from_mode(0o755)).unwrap();
+    copy_program(QUORATE, place.path().join("quorate"));
+    Some(place)
+}
+
+/// Runs `script` in `place`, and returns its standard output. Every command has to succeed.
+fn play(place: &TempDir, script: &str) -> Option<String> {
+    let mut prefix = apart()?;
+    prefix.push("--net".to_owned());
+    let script = format!("cd {:?}\n{PRELUDE}\n{script}", place.path());
+    Some(run(&prefix, ["sh", "-ec", &script]).printed())
+}
+
+/// R303
+#[test]
+fn the_first_commands_of_the_guide_work_for_a_user_with_a_private_group_beside_a_service_file() {
+    let Some(place) = place() else { return };
+    let page = pages::page("contrib/doc/leader-election.md").text;
+    let block = pages::pieces(&page).into_iter().find_map(|piece| {
+        if let Piece::Block(_, "sh", lines) = piece { Some(lines.join("\n")) } else { None }
+    });
+    fs::write(place.path().join("block"), block.unwrap()).unwrap();
+
+    let script = r#"
+        install -d -m 775 -o anna -g anna project; cd project; who=anna home=a
+        printf '#!/bin/sh\necho "working on $QUORATE_NODE"; exec sleep 600\n' > worker
+        chown anna:anna worker; chmod 775 worker
+        as anna sh ../block
+        await q wait --for failover
+        await runs main
+
+        q service add own run.command=$PWD/worker >/dev/null
+        await runs own
+        kill $(cat [abc]/state/lock)
+        await sh -c '! pgrep -u anna'
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert!(output.starts_with("working on a\n"), "{output}");
+}
+
+/// R303
+#[test]
+fn a_folder_that_another_account_can_write_through_a_group_or_an_access_control_list_is_refused() {
+    let Some(place) = place() else { return };
+    let listed = place.path().join("listed");
+    fs::create_dir(&listed).unwrap();
+    chown(&listed, Some(ANNA), Some(ANNA)).unwrap();
+
+    // The version, and then the tag, permissions and id of the owner, eve, the group, the mask and
+    // the others (include/uapi/linux/posix_acl_xattr.h).
+    let mut list = 2_u32.to_le_bytes().to_vec();
+    for (tag, permissions, id) in [(1, 7, 0), (2, 7, EVE), (4, 5, 0), (0x10, 7, 0), (0x20, 5, 0)] {
+        list.extend([u16::to_le_bytes(tag), u16::to_le_bytes(permissions)].concat());
+        list.extend(id.to_le_bytes());
+    }
+    setxattr(&listed, "system.posix_acl_access", &list, XattrFlags::empty()).unwrap();
+
+    let script = r#"
+        install -d -m 775 -o anna -g team shared; who=anna
+        for folder in shared listed; do
+            as eve touch $folder/proof; home=$folder/a
+            serve -- sleep 600 2>&1 || echo "exit code $?"
+        done
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert!(output.contains("/shared can be changed by its group"), "{output}");
+    assert!(output.contains("/listed can be changed by its group"), "{output}");
+    assert_eq!(output.matches("exit code 77").count(), 2, "{output}");
+}
+
+/// R303
+#[test]
+fn with_may_move_services_run_on_a_volume_that_others_can_write_also_at_the_second_start() {
+    let Some(place) = place() else { return };
+    let script = r#"
+        mkdir volume
+        for case in 'anna mode=777 .' 'anna mode=2775,gid=4713 .' \
+            'anna mode=2775,uid=4711,gid=4711 node' 'root mode=777 node'; do
+            set -- $case; mount -t tmpfs -o $2 none volume; who=$1 home=volume/$3
+            (export QUORATE_MAY_MOVE=false; serve -- sleep 600 2>&1) | grep -o may_move
+
+            serve --may-move -- sleep 600 &
+            await runs main
+            q service add web 'run={start: [/bin/true], stop: [/bin/true]}' >/dev/null
+            stop
+
+            serve --may-move -- sleep 600 &
+            await runs main; await runs web
+            as eve cat $home/state/keys/node.key 2>&1 | grep -o 'Permission denied'
+            stop; umount volume
+        done
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert_eq!(output, "may_move\nPermission denied\n".repeat(4));
+}
+
+/// R303
+#[test]
+fn another_account_cannot_supply_a_service_file_or_a_node_yaml_on_such_a_volume() {
+    let Some(place) = place() else { return };
+    let script = r#"
+        mkdir volume elsewhere; mount -t tmpfs -o mode=777 none volume; who=root home=volume
+        echo "health: {command: [/bin/touch, $PWD/ran]}" > elsewhere/web.yaml; chmod -R go-w elsewhere
+        mistake() { q service list | tr -s ' \n' ' ' | grep -o "$1"; }
+        serve --may-move -- sleep 600 &
+        await runs main
+
+        as eve cp -r elsewhere volume/services
+        kill -HUP $(cat volume/state/lock)
+        await mistake 'services belongs to user 4712'
+        q service test web 2>&1 | grep 'belongs to user 4712'
+
+        as eve rm -r volume/services; as eve ln -s $PWD/elsewhere volume/services
+        kill -HUP $(cat volume/state/lock)
+        await mistake 'services is a symbolic link'
+        stop
+
+        as eve mv volume/node.yaml volume/old.yaml; as eve cp volume/old.yaml volume/node.yaml
+        serve & await q is-master; stop
+        echo "hooks: {master: [/bin/touch, $PWD/ran]}" >> volume/node.yaml
+        serve 2>&1 || echo "exit code $?"
+        test ! -e ran
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert!(output.contains("node.yaml names programs, but belongs to user 4712"), "{output}");
+    assert!(output.ends_with("exit code 77\n"), "{output}");
+}
