@@ -1,11 +1,13 @@
-"""A service on every node, with two addresses and a program, and what is done to its processes.
+"""A service on every node, from a file or from the daemon's command line, and what is done to its processes.
 
 The program writes into the file of children.py. The addresses are judged by the kernel's events.
 """
 
 import contextlib
 import json
+import os
 import signal
+import time
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
@@ -17,11 +19,13 @@ from lab.holders import Holders
 from lab.process import whole_lines
 
 # Besides the faults of plan.py, in the same weights.
-KINDS = {
+RUNNER_KINDS = {
     "kill-runner": 4,  # kill -9 of the service runner
     "kill-supervisor": 2,  # kill -9 of the supervisor of the program
     "freeze-runner": 3,  # SIGSTOP, SIGCONT
     "freeze-supervisor": 2,
+}
+KINDS = RUNNER_KINDS | {
     "remove-address": 2,  # by another program
     "restart-service": 2,  # an operator's command
     "edit-service": 2,  # one address leaves the file or returns, and the daemon is reloaded
@@ -31,6 +35,8 @@ KINDS = {
     "fail-health": 2,  # on whichever node has the address
     "job": 5,  # `run --once` on every node, as by cron
 }
+# The orphan of `holder` ignores SIGTERM, so every planned stop takes this long.
+STOP_S = 1
 # How long a planned end waits for a job.
 JOB_GRACE_S = 3
 # The record of the cluster has room for 50.
@@ -50,13 +56,92 @@ def children_with(word: str, parents: list[int]) -> list[int]:
     return found
 
 
-class Services:
+class Runners:
+    """The service runners of all nodes with `holder` as a program, and the signals that they get."""
+
     def __init__(self, world: Any, place: Path, pause_ms: float) -> None:
         self.world, self.place, self.pause_ms = world, place, pause_ms
         self.file = place / "shared"
         self.file.touch()
-        self.holders = Holders(world.machines, ADDRESSES)
         self.frozen: set[int] = set()
+
+    def command(self, node: Any) -> list[str]:
+        return [str(word) for word in (self.place / "holder", node.name, self.file, self.pause_ms)]
+
+    def find(self, node: Any, who: str) -> list[int]:
+        runners = children_with("service-runner", [node.daemon.pid])
+        return runners if who == "runner" else children_with("run-keeper", runners)
+
+    def thaw(self, pids: set[int]) -> None:
+        for pid in pids & self.frozen:
+            signal_quietly(pid, signal.SIGCONT)
+        self.frozen = self.frozen - pids
+
+    def heal(self) -> None:
+        self.thaw(self.frozen)
+
+    def faults(self) -> dict[str, Callable[..., None]]:
+        def kill(who: str, node: Any, _seconds: float) -> None:
+            for pid in self.find(node, who):
+                signal_quietly(pid, signal.SIGKILL)
+
+        def freeze(who: str, node: Any, seconds: float) -> None:
+            pids = set(self.find(node, who))
+            for pid in pids:
+                signal_quietly(pid, signal.SIGSTOP)
+            self.frozen |= pids
+            self.world.later(seconds, lambda: self.thaw(pids))
+
+        def of(act: Callable[[str, Any, float], None], who: str) -> Callable[..., None]:
+            return lambda _world, _step, _index, node, _peer, seconds: act(who, node, seconds)
+
+        return {f"{act.__name__}-{who}": of(act, who) for act in (kill, freeze) for who in ("runner", "supervisor")}
+
+
+class Command(Runners):
+    """The program on the command line of every daemon: `quorate serve … -- holder`."""
+
+    def __init__(self, world: Any, place: Path, pause_ms: float) -> None:
+        super().__init__(world, place, pause_ms)
+        for node in world.nodes:
+            node.service = [f"stop={STOP_S}s", "--", *self.command(node)]
+
+    def is_running_on(self, name: str) -> bool:
+        """Whether the program of that node is writing now. Its orphan does not count."""
+        with open(self.file, "rb") as file:
+            file.seek(0, os.SEEK_END)
+            time.sleep(0.02 + 2 * self.pause_ms / 1000)
+            return f" {name} first@".encode() in file.read()
+
+    def judge(self) -> tuple[dict[str, int], list[str]]:
+        """No program may write after a later one has written, even on the same node and in the same term."""
+        nodes: dict[int, str] = {}
+        overlaps: dict[tuple[int, int], str] = {}
+        latest = 0
+        with open(self.file, encoding="ascii") as file:
+            # `children.judge` reports malformed lines.
+            for _, node, who, stamp in (words for words in map(str.split, file) if len(words) == 4):
+                started = int(who.partition("@")[2])
+                nodes[started] = node
+                if started < latest:
+                    overlaps.setdefault((started, latest), stamp)
+                latest = max(latest, started)
+
+        wrong = [
+            f"TWO PROGRAMS: {old} on {nodes[old]} wrote at {stamp} ns, after {new} on {nodes[new]}"
+            for (old, new), stamp in overlaps.items()
+        ]
+        if not nodes:
+            wrong.append("no program ever ran: nothing was proved")
+        return {"started": len(nodes), "doubled": len(overlaps)}, wrong
+
+
+class Services(Runners):
+    """A service file on every node, with the addresses, the program, further steps and probes."""
+
+    def __init__(self, world: Any, place: Path, pause_ms: float) -> None:
+        super().__init__(world, place, pause_ms)
+        self.holders = Holders(world.machines, ADDRESSES)
         self.shortened: set[str] = set()
         self.jobs = place / "jobs"
         self.jobs.touch()
@@ -65,8 +150,7 @@ class Services:
 
     def define(self, node: Any, addresses: list[str]) -> None:
         """Writes the service file of that node."""
-        command = [str(word) for word in (self.place / "holder", node.name, self.file, self.pause_ms)]
-        steps, stop_s = [{"command": command}], 1
+        steps, stop_s = [{"command": self.command(node)}], STOP_S
         steps.append({"start": self.fails_with("start-$QUORATE_NODE"), "stop": ["/bin/true"]})
         if self.world.resource:
             steps.insert(0, holding.step(node.name, self.place, self.world.dead_after))
@@ -94,22 +178,13 @@ class Services:
         for node in self.world.nodes:
             self.world.command(node, "run", *flags, *node.places, "--", "/bin/sh", "-c", script)
 
-    def find(self, node: Any, who: str) -> list[int]:
-        runners = children_with("service-runner", [node.daemon.pid])
-        return runners if who == "runner" else children_with("run-keeper", runners)
-
-    def thaw(self, pids: set[int]) -> None:
-        for pid in pids & self.frozen:
-            signal_quietly(pid, signal.SIGCONT)
-        self.frozen = self.frozen - pids
-
     def edit(self, node: Any) -> None:
         self.shortened ^= {node.name}
         self.define(node, ADDRESSES[1:] if node.name in self.shortened else ADDRESSES)
         self.world.reload(node)
 
     def heal(self) -> None:
-        self.thaw(self.frozen)
+        super().heal()
         for defect in self.place.glob("fails-*"):
             defect.unlink()
 
@@ -120,20 +195,6 @@ class Services:
         return has_program and self.holders.of(ADDRESSES[1]) == {index}
 
     def faults(self) -> dict[str, Callable[..., None]]:
-        def kill(who: str, node: Any, _seconds: float) -> None:
-            for pid in self.find(node, who):
-                signal_quietly(pid, signal.SIGKILL)
-
-        def freeze(who: str, node: Any, seconds: float) -> None:
-            pids = set(self.find(node, who))
-            for pid in pids:
-                signal_quietly(pid, signal.SIGSTOP)
-            self.frozen |= pids
-            self.world.later(seconds, lambda: self.thaw(pids))
-
-        def of(act: Callable[[str, Any, float], None], who: str) -> Callable[..., None]:
-            return lambda _world, _step, _index, node, _peer, seconds: act(who, node, seconds)
-
         def remove(world: Any, step: Any, index: int, *_: Any) -> None:
             # ip(8) repeats a flush until it finds no address, and by default fails after ten rounds.
             # The runner may add the address again faster than that.
@@ -142,8 +203,7 @@ class Services:
         def break_service(defect: str) -> Callable[..., None]:
             return lambda _world, _step, _index, node, *_: (self.place / f"fails-{defect.format(node.name)}").touch()
 
-        signals = {f"{act.__name__}-{who}": of(act, who) for act in (kill, freeze) for who in ("runner", "supervisor")}
-        return signals | {
+        return super().faults() | {
             "remove-address": remove,
             "fail-start": break_service("start-{}"),
             "fail-check": break_service("check-{}"),

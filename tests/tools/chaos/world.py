@@ -34,7 +34,7 @@ class World:
         self.children, self.faults = None, {}
         # What the hooks hold under --resource.
         self.resource = None
-        # The service of every node under --services.
+        # The service of every node under --services or --command.
         self.services = None
         # What guards the hooks of every node, if there are any.
         self.guards = None

@@ -47,6 +47,8 @@ class Node:
         # The flags that name its files.
         self.places = ["--config", self.home / "node.yaml", "--state-dir", self.home / "state"]
         self.places += ["--socket", self.home / "sock"]
+        # What follows the flags of `serve`: the keys of a service, `--` and its command.
+        self.service = []
         self.daemon = None
         self.home.mkdir(parents=True)
 
@@ -72,7 +74,7 @@ class Node:
 
     def start(self):
         with open(self.home / "log", "ab") as log:
-            self.daemon = Process(self.line("serve"), log)
+            self.daemon = Process([*self.line("serve"), *self.service], log)
 
     def status(self, limit=1.0):
         """What `quorate status --json` prints, asked at the socket; None if nobody answers."""
