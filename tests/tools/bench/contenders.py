@@ -14,12 +14,19 @@ from pathlib import Path
 import lab
 from lab import keepalived
 
+# systemd's default RestartSec.
+RESTART_S = 0.1
+# Handovers take milliseconds, so they must not share the disk with one another.
+ONE_AT_A_TIME = threading.Lock()
+
 
 class Cluster:
     """`line(index)` starts a node; `begins` and `ends` are parts of its log lines."""
 
     # Seconds until a cluster that has a master is in its steady state.
     rest = 2.0
+    # A fault comes at a random moment within so many seconds, which cover the time between two heartbeats.
+    period = 0.5
 
     def __init__(self):
         self.machines, self.daemons = lab.network(3), [None] * 3
@@ -77,7 +84,7 @@ class Quorate(Cluster):
 
     def line(self, index):
         node = self.cluster.nodes[index]
-        return [node.program, "serve", *node.places]
+        return [node.program, "serve", *node.places, *node.service]
 
     def settle(self):
         def is_calm():
