@@ -2,6 +2,7 @@
 
 import atexit
 import contextlib
+import ctypes
 import os
 import signal
 import subprocess
@@ -105,9 +106,15 @@ def kill_together(pids: Sequence[int]) -> None:
 
 
 def cpu_ns(pids: Iterable[int]) -> int:
-    """Processor time so far, over all threads."""
-    tasks = [task for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()]
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
+    """Processor time so far, over all threads, including those that have exited."""
+
+    def of(pid: int) -> int:
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+            fail(f"process {pid} has ended")
+        return time.clock_gettime_ns(clock.value)
+
+    return sum(map(of, pids))
 
 
 def memory_kib(pids: Iterable[int], field: str = "VmRSS") -> int:
