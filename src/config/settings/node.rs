@@ -22,6 +22,8 @@ use super::reader::{self, Source, Strictness, Table};
 pub const LISTEN_DEFAULT: &str = "[::]:9901";
 /// The default port for connections between nodes.
 pub const PORT_DEFAULT: u16 = 9901;
+/// What the name of a node or a cluster consists of, for error messages.
+pub const NAME_RULE: &str = "1 to 64 of the characters A-Z a-z 0-9 . _ -";
 const SECRETS_DEFAULT: &str = "/etc/quorate/secrets";
 
 /// The first lines of the file that [`render`] writes.

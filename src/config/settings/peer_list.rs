@@ -10,7 +10,7 @@ use quorate_protocol::membership::{ClusterConfig, VOTERS_MAX};
 use quorate_protocol::types::NodeId;
 
 use super::address::{Address, with_default_port};
-use super::node::PORT_DEFAULT;
+use super::node::{NAME_RULE, PORT_DEFAULT};
 
 /// Variables whose assignment, on the line of the list, would pass for an entry.
 const SECRET_VARIABLES: [&str; 2] = ["QUORATE_SECRET", "QUORATE_JOIN"];
@@ -104,8 +104,7 @@ impl ListedPeer {
         if SECRET_VARIABLES.contains(&name) {
             return Err(format!("is the variable {name}, which needs a line of its own"));
         }
-        let name = NodeId::new(name)
-            .ok_or("has an invalid name (1 to 64 of the characters A-Z a-z 0-9 . _ -)")?;
+        let name = NodeId::new(name).ok_or_else(|| format!("has an invalid name ({NAME_RULE})"))?;
 
         let address = with_default_port(address, PORT_DEFAULT);
         match Address::parse(&address) {

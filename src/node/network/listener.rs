@@ -271,7 +271,7 @@ fn handshake(
 fn fail_handshake(shared: &NetworkState, call: Call, error: &SessionError) -> Result<(), String> {
     let Err(why) = fail_unless_offered(call, error) else { return Ok(()) };
     let SessionError::Tls(error) = error else { return Err(why) };
-    let Some(pin) = tls::rejected_key(error) else { return Err(why) };
+    let Some(pin) = tls::wrong_key(error) else { return Err(why) };
 
     let refused = RefusedKey { source: call.source, pin, why };
     shared.unknown_keys.keep(refused).map_err(|refused| refused.why)?;

@@ -157,14 +157,6 @@ pub(crate) fn wrong_key(error: &Error) -> Option<Pin> {
     reason.downcast_ref::<WrongKey>().map(|wrong_key| wrong_key.presented)
 }
 
-/// Returns the pin of the key that the other side has presented, if `error` rejects that key.
-pub(crate) fn rejected_key(error: &Error) -> Option<Pin> {
-    let Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) = error else {
-        return None;
-    };
-    reason.downcast_ref::<WrongKey>().map(|wrong_key| wrong_key.presented)
-}
-
 /// Returns whether `error` is an alert with which the other side has rejected our key.
 pub(crate) fn is_refusal_of_our_key(error: &Error) -> bool {
     use rustls::AlertDescription as Alert;

@@ -16,7 +16,7 @@ use crossbeam_channel::{Receiver, bounded, select};
 use quorate_config::settings::address::{Address, with_default_port};
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::http::HttpListen;
-use quorate_config::settings::node::{self, NodeSettings, PORT_DEFAULT};
+use quorate_config::settings::node::{self, NAME_RULE, NodeSettings, PORT_DEFAULT};
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::peer_list::PeerList;
 use quorate_config::settings::pending_members::parse_names;
@@ -41,8 +41,6 @@ use crate::storage::state_file::STATE_FILE;
 
 /// The flags that only set a key in node.yaml, each with that key.
 const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
-/// What the name of a node or a cluster consists of.
-const NAME_RULE: &str = "1 to 64 of the characters A-Z a-z 0-9 . _ -";
 /// The name of a cluster that is founded from `--peers` without `--cluster`.
 const CLUSTER_DEFAULT: &str = "quorate";
 
@@ -207,16 +205,7 @@ fn adjust(flags: &ServeFlags, settings: &mut NodeSettings) -> Result<(), Failure
     }
 
     for (flag, key) in KEYS {
-        let Some(value) = flags.value(flag) else { continue };
-        node::set(settings, key, &value, &flags.name(flag)).map_err(|error| {
-            let expected = match flag {
-                "may-move" => "true or false",
-                "http" => "HOST:PORT or off",
-                _ => "HOST[:PORT]",
-            };
-            let hint = error.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-            flags.invalid_value(flag, &format!("{}{hint}", error.message), expected)
-        })?;
+        flags.apply(flag, key, settings)?;
     }
     Ok(())
 }

@@ -53,7 +53,7 @@ impl ServeFlags {
     /// Like `invalid`, for a reason that quotes the value. If the value may contain a secret, the
     /// error says what is `expected` instead.
     pub(crate) fn invalid_value(&self, flag: &str, why: &str, expected: &str) -> Failure {
-        if !self.may_have_secret(flag) {
+        if !self.value(flag).is_some_and(|value| stray_secret::is_possible_in(&value)) {
             return self.invalid(flag, why);
         }
         let why = format!(
@@ -66,7 +66,9 @@ impl ServeFlags {
     /// Returns `message` without the paths of the secret and the token, if they may contain a secret.
     pub(crate) fn without_paths(&self, mut message: String) -> String {
         for flag in ["secret-file", "join-file"] {
-            if let Some(path) = self.value(flag).filter(|_| self.may_have_secret(flag)) {
+            if let Some(path) = self.value(flag)
+                && stray_secret::is_possible_in(&path)
+            {
                 message =
                     message.replace(&path, &format!("the file that {} names", self.name(flag)));
             }
@@ -74,8 +76,23 @@ impl ServeFlags {
         message
     }
 
-    fn may_have_secret(&self, flag: &str) -> bool {
-        self.value(flag).is_some_and(|value| stray_secret::is_possible_in(&value))
+    /// Sets `key` of `settings` to the value of `flag`, if the flag has one.
+    pub(crate) fn apply(
+        &self,
+        flag: &str,
+        key: &str,
+        settings: &mut NodeSettings,
+    ) -> Result<(), Failure> {
+        let Some(value) = self.value(flag) else { return Ok(()) };
+        node::set(settings, key, &value, &self.name(flag)).map_err(|error| {
+            let expected = match flag {
+                "may-move" => "true or false",
+                "http" => "HOST:PORT or off",
+                _ => "HOST[:PORT]",
+            };
+            let hint = error.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            self.invalid_value(flag, &format!("{}{hint}", error.message), expected)
+        })
     }
 
     /// Returns where the join token comes from, if there is a source.
@@ -140,10 +157,7 @@ impl ServeFlags {
     /// Returns what `shared_top` of the node.yaml that a first start writes will be.
     pub(crate) fn shared_top(&self) -> Result<SharedTop, Failure> {
         let mut settings = NodeSettings::new(NodeId::new("new").expect("the name is valid"));
-        if let Some(value) = self.value("may-move") {
-            node::set(&mut settings, "may_move", &value, &self.name("may-move"))
-                .map_err(|error| Failure::new(Exit::Config, error.to_string()))?;
-        }
+        self.apply("may-move", "may_move", &mut settings)?;
         Ok(settings.shared_top())
     }
 

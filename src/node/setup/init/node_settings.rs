@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use quorate_config::settings::address::Address;
-use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::node::{self, NAME_RULE, NodeSettings};
 use quorate_protocol::types::NodeId;
 use quorate_system::failure::{Exit, Failure};
 
@@ -134,8 +134,7 @@ fn address(settings: &NodeSettings) -> Result<String, Failure> {
 /// into the error message.
 pub(crate) fn check_name(name: &str, what: &str, advice: &str) -> Result<NodeId, Failure> {
     NodeId::new(name).ok_or_else(|| {
-        let rule = "1 to 64 of the characters A-Z a-z 0-9 . _ -";
-        let message = format!("{name:?} is not a valid {what} name ({rule}): {advice}");
+        let message = format!("{name:?} is not a valid {what} name ({NAME_RULE}): {advice}");
         Failure::new(Exit::Config, message)
     })
 }
