@@ -4,7 +4,6 @@ Both are judged by the worker's own log of ticks. Where the setup is a matter of
 The Go files that the comments name are in github.com/etcd-io/etcd at v3.7.1.
 """
 
-import itertools
 import json
 import os
 import shutil
@@ -12,13 +11,13 @@ import signal
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import contenders
 import lab
 from contenders import ONE_AT_A_TIME, RESTART_S
+from lab.ticks import SILENCE_S, Ticks
 
 # `lockTTL` in etcdctl/ctlv3/command/lock_command.go.
 DEFAULT_TTL_S = 10
@@ -26,74 +25,24 @@ LOCK = "bench"
 # The cut outlasts the longest TTL.
 CUT_S = 15.0
 AFTER_CUT_S = 5.0
-# A worker whose last tick is older than this has ended.
-SILENCE_S = 0.5
 
 
-@dataclass
-class Worker:
-    node: int
-    first_tick: float
-    last_tick: float
-
-
-class Ticks:
-    """The log that the workers of one cluster share. A worker runs from its first tick to its last."""
+class Tickers(Ticks):
+    """The workers of one cluster, which name their node by its network namespace."""
 
     def __init__(self, place: Path, machines: list[lab.Machine]) -> None:
-        self.nodes = {os.stat(f"/proc/{it.pid}/ns/net").st_ino: it.index for it in machines}
-        self.path = place / "ticks"
-        self.path.touch()
-        self.offset = 0
-        self.by_pid: dict[int, Worker] = {}
+        super().__init__(place / "ticks")
+        self.nodes = {str(os.stat(f"/proc/{it.pid}/ns/net").st_ino): it.index for it in machines}
         # Without the module `site`, Python starts in about 10 ms.
         self.command = [sys.executable, "-IS", str(Path(__file__).with_name("ticker")), str(self.path)]
 
-    def workers(self) -> list[Worker]:
-        with open(self.path, "rb") as file:
-            file.seek(self.offset)
-            text = file.read()
-        text = text[: text.rfind(b"\n") + 1]
-        self.offset += len(text)
-
-        for namespace, pid, at in map(bytes.split, text.splitlines()):
-            worker = self.by_pid.setdefault(int(pid), Worker(self.nodes[int(namespace)], float(at), float(at)))
-            worker.last_tick = float(at)
-        return list(self.by_pid.values())
-
-    def running(self) -> list[int]:
-        """The node of each worker that is running."""
-        since = time.monotonic() - SILENCE_S
-        return [it.node for it in self.workers() if it.last_tick > since]
-
-    def await_start(self, since: float) -> float:
-        """Returns the first tick of the first worker that starts after `since`."""
-
-        def found() -> float | None:
-            return min((it.first_tick for it in self.workers() if it.first_tick > since), default=None)
-
-        return lab.until("another worker starts", found, pause=0.1)
-
-    def without(self, start: float, end: float) -> float:
-        return sum(seconds for count, seconds in self.periods(start, end) if count == 0)
-
-    def doubled(self, start: float, end: float) -> float:
-        return sum(seconds for count, seconds in self.periods(start, end) if count > 1)
-
-    def periods(self, start: float, end: float) -> list[tuple[int, float]]:
-        """The number of workers and the seconds of each period between `start` and `end`."""
-        lab.until("a worker ticks", lambda: any(it.last_tick > end for it in self.workers()), pause=0.1)
-        workers = self.workers()
-        edges = {start, end} | {at for it in workers for at in (it.first_tick, it.last_tick) if start < at < end}
-        return [
-            (sum(it.first_tick <= begin and finish <= it.last_tick for it in workers), finish - begin)
-            for begin, finish in itertools.pairwise(sorted(edges))
-        ]
+    def running_nodes(self) -> list[int]:
+        return [self.nodes[it.node] for it in self.running()]
 
     def others(self, pids: list[int]) -> list[int]:
         """Those processes that are not workers."""
-        self.workers()
-        return [pid for pid in pids if pid not in self.by_pid]
+        workers = {it.identity for it in self.workers()}
+        return [pid for pid in pids if str(pid) not in workers]
 
 
 class QuorateServe(contenders.Quorate):
@@ -101,14 +50,14 @@ class QuorateServe(contenders.Quorate):
 
     def __init__(self, program: str, timing: str) -> None:
         super().__init__(program, timing)
-        self.ticks = Ticks(self.place, self.machines)
+        self.ticks = Tickers(self.place, self.machines)
         for node in self.cluster.nodes:
             node.service = ["--", *self.ticks.command]
 
     def settle(self) -> int:
         super().settle()
         master = self.cluster.nodes.index(self.cluster.await_services(1))
-        lab.until("only the master runs the worker", lambda: self.ticks.running() == [master], pause=0.1)
+        lab.until("only the master runs the worker", lambda: self.ticks.running_nodes() == [master], pause=0.1)
         return master
 
     def pids(self, index: int) -> list[int]:
@@ -135,7 +84,7 @@ class EtcdLock(contenders.Etcd):
 
     def __init__(self, ttl_s: int) -> None:
         super().__init__()
-        self.ticks = Ticks(self.place, self.machines)
+        self.ticks = Tickers(self.place, self.machines)
         self.ttl_s = ttl_s
         self.loops: dict[int, lab.Process] = {}
         # The client renews its lease after a third of the TTL, and checks every 500 ms whether that is due
@@ -167,7 +116,7 @@ class EtcdLock(contenders.Etcd):
             answers = [self.ask(index, "get", "--prefix", f"{LOCK}/") for index in range(3)]
             if not all(answer and answer.get("count") == 3 for answer in answers):
                 return None
-            running = self.ticks.running()
+            running = self.ticks.running_nodes()
             return running if len(running) == 1 and self.is_follower(running[0]) else None
 
         return lab.until("one client has the lock, and two wait", found, pause=0.5)[0]
@@ -285,7 +234,7 @@ def isolated(cluster: Contender, old: int) -> dict[str, float]:
     }
 
     # etcdctl does not watch its session while the command runs (`lockUntilSignal`), so the old worker never stops.
-    if len(cluster.ticks.running()) > 1:
+    if len(cluster.ticks.running_nodes()) > 1:
         cluster.crash(old)
     return figures
 
