@@ -31,7 +31,9 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
 use quorate_config::wire::programs::{ClusterPrograms, ProgramState};
-use quorate_config::wire::services::{Endurance, ServiceProblem, ServiceReport, ServiceState};
+use quorate_config::wire::services::{
+    Endurance, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+};
 use quorate_protocol::membership::Override;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
@@ -43,6 +45,9 @@ const PULL_WITHIN: Duration = Duration::from_secs(600);
 /// is removed once the service has run for 60 s without a failure. If it is still there after 90 s,
 /// the service has failed again in the meantime.
 const TRIAL_WITHIN: Duration = Duration::from_secs(90);
+/// How long a rolling update may take from one daemon to the last. Kubernetes needs up to three
+/// minutes with the supplied manifests.
+const ROLLOUT_WITHIN: Duration = Duration::from_secs(300);
 
 /// The length limit for the advice in an alert. It is twice `REASON_BYTES_MAX`, because advice may
 /// contain a command, which is useless if truncated.
@@ -213,7 +218,32 @@ fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
     if awaits_pull(finding) {
         return PULL_WITHIN;
     }
+    if awaits_rollout(status, finding) {
+        return ROLLOUT_WITHIN;
+    }
     if is_on_trial(status, finding) { TRIAL_WITHIN } else { Duration::ZERO }
+}
+
+/// Returns whether `finding` is a failure of a command line, on a node that a rolling update may be
+/// about to restart. The restart clears the failure (R302). The sign of an update is that this
+/// daemon has started recently, and later than the daemon of that node.
+fn awaits_rollout(status: &StatusReport, finding: &Finding) -> bool {
+    let Some(node) = finding.node.as_deref() else { return false };
+    let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name));
+    let is_command_line =
+        service.and_then(|it| it.on(node)).is_some_and(ServiceNodeReport::is_from_command_line);
+    if !finding.is(Code::StartFailed) || !is_command_line {
+        return false;
+    }
+
+    let uptime_of = |id: &str| {
+        let ranked = status.ranking.nodes.iter().find(|it| it.id == id)?;
+        Some(Duration::from_millis(ranked.age_ms))
+    };
+    match (uptime_of(&status.node), uptime_of(node)) {
+        (Some(own), Some(other)) => own < other && own < ROLLOUT_WITHIN,
+        (None, _) | (_, None) => false,
+    }
 }
 
 /// Returns whether `finding` is about a service that is on trial: it is running again on the

@@ -10,6 +10,7 @@ use quorate_cli::commands::service_watch::check_advice;
 use quorate_cli::query::render;
 use quorate_cli::terminal::style::Style;
 use quorate_config::assessment::{self, SelfReports, older};
+use quorate_config::settings::main_service::COMMAND_LINE;
 use quorate_config::settings::service;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{
@@ -861,6 +862,30 @@ fn a_running_service_with_an_earlier_failed_run_gets_a_longer_alert_delay() {
         let found = sample(&scene.assessed(), &scene.reports).findings;
         assert!(found[0].is_cause);
         assert_eq!(found[0].delay_min.as_secs() > 60, has_failed_run);
+    }
+}
+
+/// R302
+#[test]
+fn the_alert_about_a_failed_command_line_waits_only_while_a_rolling_update_may_reach_its_node() {
+    // The status is that of bravo, and the program has failed on charlie.
+    for (digest, bravo_s, charlie_s, delay_s) in [
+        (COMMAND_LINE, 40, 400, 300),
+        (COMMAND_LINE, 40, 20, 0),
+        (COMMAND_LINE, 301, 400, 0),
+        ("1", 40, 400, 0),
+    ] {
+        let mut scene = Scene::changed(|scene| {
+            (0..3).for_each(|node| scene.web_on(node).digest = Some(digest.into()));
+            scene.status.ranking.nodes[BRAVO].age_ms = bravo_s * 1000;
+            scene.status.ranking.nodes[CHARLIE].age_ms = charlie_s * 1000;
+            let failed = Finding::risk(Code::StartFailed, "it failed", "repair it");
+            scene.report("charlie").findings.push(failed.of("web").on("charlie"));
+        });
+
+        let found = sample(&scene.assessed(), &scene.reports).findings;
+        assert!(found[0].is_cause);
+        assert_eq!(found[0].delay_min.as_secs(), delay_s, "{digest} {bravo_s} {charlie_s}");
     }
 }
 
