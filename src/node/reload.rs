@@ -17,6 +17,7 @@ use crate::core::counters::Counters;
 use crate::events::logger;
 use crate::hooks::config::HookConfig;
 use crate::storage::config_files;
+use crate::storage::state_file::STATE_FILE;
 
 /// Reads and parses node.yaml. If the file is missing, the error explains how to create it.
 pub(super) fn read_settings(config: &Path) -> Result<NodeSettings, Failure> {
@@ -25,7 +26,7 @@ pub(super) fn read_settings(config: &Path) -> Result<NodeSettings, Failure> {
 
 /// Like `read_settings`, but for a process that runs the programs which node.yaml names.
 pub(super) fn read_own_settings(paths: &Paths) -> Result<NodeSettings, Failure> {
-    let file = open_settings(&paths.config.path)?;
+    let file = open_settings(&paths.config.path).map_err(|failure| beside_state(failure, paths))?;
     let settings = parse_settings(&file, &paths.config.path)?;
     if settings.programs().next().is_some() {
         refuse_planted_file(&file, paths)?;
@@ -42,6 +43,22 @@ fn open_settings(config: &Path) -> Result<File, Failure> {
         );
         Failure::new(Exit::NoInput, message)
     })
+}
+
+/// Replaces the advice for a missing node.yaml if the node has a state, and so needs no founding.
+fn beside_state(failure: Failure, paths: &Paths) -> Failure {
+    let state_dir = &paths.state_dir.path;
+    if failure.exit != Exit::NoInput || !state_dir.join(STATE_FILE).exists() {
+        return failure;
+    }
+
+    let message = format!(
+        "{} does not exist, but {} has the state of a node: restore the file, or name it with \
+         --config. In a container, node.yaml belongs on the volume: see containers.md",
+        paths.config.path.display(),
+        state_dir.display()
+    );
+    Failure::new(Exit::NoInput, message)
 }
 
 /// Refuses the open node.yaml `file` if another account may have put it on the volume of the state

@@ -105,7 +105,10 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     let ServeOptions { paths, flags, .. } = options;
     let started = clock::now();
     let log_level = flags.log_level()?;
+    let http_hosts = flags.http_hosts()?;
     socket::check_length(&paths.socket.path)?;
+    // The later checks would describe the state directory of another user only as inaccessible.
+    StateDir::check_owner_if_there(&paths.state_dir.path)?;
     let program = main_program(options)?;
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
@@ -148,10 +151,14 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
 
     load_state::ask_other_voters(&mut store, &settings, &keys)?;
 
+    // The names of `--http-hosts` go into a copy, because a reload compares `settings` with the file.
+    let mut effective = settings.clone();
+    effective.http.hosts.extend(http_hosts);
+
     // Start the components. The election loop comes after the hooks and the hardware watchdog,
     // because both must be ready before the node can become master.
     let startup = Startup { started, limits, origin, program };
-    let mut parts = start(options, &settings, keys, store, signals, startup)?;
+    let mut parts = start(options, &effective, keys, store, signals, startup)?;
     if let Some(prepared_hooks) = prepared_hooks {
         let survivors = Arc::clone(parts.fitness.survivors());
         parts.hooks = Some(prepared_hooks.start(&parts.driver, survivors)?);

@@ -181,6 +181,7 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
         option("advertise", "HOST:PORT", "where the other nodes connect (default port 9901)"),
         option("listen", "HOST:PORT", "where this node listens for them"),
         option("http", "HOST:PORT", "the address of the HTTP server, or off"),
+        option("http-hosts", "NAMES", "further names for the Host header: NAME,..."),
         switch("may-move", "let the state move to another machine or path"),
         option("log-level", "SEVERITY", "error, warn, info, debug or trace"),
     ],
@@ -202,8 +203,8 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
             A node without a state founds a cluster with --peers, creates one alone with\n\
             --cluster and no secret, or joins with a token. All nodes of --peers need the\n\
             same list and the same secret, and wait for each other. Once node.yaml exists,\n\
-            only --log-level overrides it. Each flag has a variable, such as\n\
-            $QUORATE_JOIN_FILE for --join-file. See from-flags.md.",
+            only --log-level overrides it, and --http-hosts adds to it. Each flag has a\n\
+            variable, such as $QUORATE_JOIN_FILE for --join-file. See from-flags.md.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),
         (66, "CMD is missing; or there is no state yet: run `quorate init` or `join`"),

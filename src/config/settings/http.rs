@@ -131,9 +131,8 @@ pub(super) fn agent(field: &Field<'_>) -> Result<Option<String>, ConfigError> {
 /// Parses a host name, which must not have a port.
 fn host(field: &Field<'_>) -> Result<String, ConfigError> {
     let text = field.text()?;
-    // Append an arbitrary port, so that the parser for addresses can validate the host.
-    match Address::parse(&format!("{text}:1")) {
-        Ok(_) => Ok(text.to_owned()),
+    match check_host(text) {
+        Ok(()) => Ok(text.to_owned()),
         Err(error) => {
             let message = format!("{} is `{}`: {error}", field.name(), text.escape_debug());
             Err(field
@@ -141,4 +140,10 @@ fn host(field: &Field<'_>) -> Result<String, ConfigError> {
                 .hint("write a name without a port, such as shop.example.net"))
         }
     }
+}
+
+/// Checks one name of `http_hosts`, and returns the reason if it is invalid.
+pub fn check_host(name: &str) -> Result<(), String> {
+    // Append an arbitrary port, so that the parser for addresses can validate the host.
+    Address::parse(&format!("{name}:1")).map(drop).map_err(|error| error.to_string())
 }

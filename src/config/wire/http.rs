@@ -151,7 +151,7 @@ impl HttpError {
             Self::Host => (
                 403,
                 "unknown name in the Host header: use this node's address, or add the name to \
-                 `http_hosts` in node.yaml",
+                 `http_hosts` in node.yaml or to QUORATE_HTTP_HOSTS",
             ),
         }
     }

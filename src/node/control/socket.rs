@@ -284,7 +284,10 @@ fn make_parent(path: &Path, access: SocketAccess) -> Result<(), Failure> {
     let parent = folder_of(path);
     let to_failure = |error: io::Error| {
         let what = format!("cannot create {} for the control socket", parent.display());
-        Failure::of_system(Exit::CannotCreate, &what, &error)
+        let mut failure = Failure::of_system(Exit::CannotCreate, &what, &error);
+        failure.message += ". Name another place with --socket, or in a container mount a tmpfs \
+                            above that directory";
+        failure
     };
 
     if fs::symlink_metadata(parent).is_err() {

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use log::LevelFilter;
+use quorate_config::settings::http;
 use quorate_config::settings::node::{self, NodeSettings};
 use quorate_config::settings::peer_list::PeerList;
 use quorate_config::wire::environment::SECRET;
@@ -159,6 +160,21 @@ impl ServeFlags {
         let mut settings = NodeSettings::new(NodeId::new("new").expect("the name is valid"));
         self.apply("may-move", "may_move", &mut settings)?;
         Ok(settings.shared_top())
+    }
+
+    /// Returns the names that the node accepts in addition to `http_hosts` of node.yaml.
+    pub(crate) fn http_hosts(&self) -> Result<Vec<String>, Failure> {
+        const EXPECTED: &str = "names without ports, with commas between them";
+
+        let list = self.value("http-hosts").unwrap_or_default();
+        let names: Vec<String> = list.split(',').filter_map(trimmed).collect();
+        for name in &names {
+            http::check_host(name).map_err(|why| {
+                let why = format!("{name:?} is not a host name: {why}. Write {EXPECTED}");
+                self.invalid_value("http-hosts", &why, EXPECTED)
+            })?;
+        }
+        Ok(names)
     }
 
     /// Returns the level that overrides `log.level` of node.yaml, if there is one.

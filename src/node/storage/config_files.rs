@@ -83,7 +83,10 @@ pub(crate) fn check_creatable(path: &Path, text: &str) -> Result<(), Failure> {
     let Err(errno) = rustix::fs::access(folder, Access::WRITE_OK) else { return Ok(()) };
 
     let mut failure = cannot_make(path, &errno.into());
-    failure.message.push_str("; nothing was done. Write that file as root, and try again:");
+    failure.message.push_str(
+        "; nothing was done. In a container, QUORATE_CONFIG must name a file on a volume that its \
+         user can write: see containers.md. Elsewhere, write that file as root, and try again:",
+    );
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         failure.message.push_str(&format!("\n{line}"));
     }

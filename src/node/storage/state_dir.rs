@@ -80,6 +80,15 @@ impl StateDir {
         Ok(Self { path: path.to_owned(), handle, device_and_inode, lock: None })
     }
 
+    /// Returns an error if there is a directory at `path` that belongs to another user.
+    pub(crate) fn check_owner_if_there(path: &Path) -> Result<(), Failure> {
+        match rustix::fs::stat(path) {
+            Ok(found) => check_owner(path, found.st_uid),
+            // Opening or creating the directory reports this.
+            Err(_) => Ok(()),
+        }
+    }
+
     /// Creates the directory at `path` (0700, parents 0755) if it does not exist, then opens it.
     pub fn make(path: &Path) -> Result<Self, Failure> {
         use std::os::unix::fs::DirBuilderExt;
@@ -285,8 +294,7 @@ fn cannot_open_directory(path: &Path, errno: Errno) -> Failure {
         errno => {
             // If access is denied, name the directory's owner, which is the likely cause.
             if errno == Errno::ACCESS
-                && let Ok(found) = rustix::fs::stat(path)
-                && let Err(foreign_owner) = check_owner(path, found.st_uid)
+                && let Err(foreign_owner) = StateDir::check_owner_if_there(path)
             {
                 return foreign_owner;
             }
@@ -396,7 +404,7 @@ fn check_owner(path: &Path, owner: u32) -> Result<(), Failure> {
     let message = format!(
         "permission denied: {shown} belongs to user {owner}, and this is user {me}: run quorate as \
          its owner, or if the daemon is to run as user {me}, stop it and run `chown -hR {me} \
-         {shown}` as root"
+         {shown}` as root. For a container, see containers.md"
     );
     Err(Failure::new(Exit::Permission, message))
 }

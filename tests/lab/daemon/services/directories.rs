@@ -169,3 +169,21 @@ fn another_account_cannot_supply_a_service_file_or_a_node_yaml_on_such_a_volume(
     assert!(output.contains("node.yaml names programs, but belongs to user 4712"), "{output}");
     assert!(output.ends_with("exit code 77\n"), "{output}");
 }
+
+#[test]
+fn a_volume_that_the_user_cannot_use_is_refused_with_the_cause() {
+    let Some(place) = place() else { return };
+    let script = r#"
+        mkdir volume; mount -t tmpfs -o mode=755 none volume; home=volume
+        who=anna; serve 2>&1 || echo "exit code $?"
+
+        who=root; serve & await q is-master; stop
+        chmod 777 volume
+        who=anna; serve 2>&1 || echo "exit code $?"
+        serve --may-move -- sleep 600 2>&1 || echo "exit code $?"
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert!(output.contains("on a volume that its user can write"), "{output}");
+    assert_eq!(output.matches("belongs to user 0, and this is user 4711").count(), 2, "{output}");
+    assert_eq!(output.matches("exit code 77").count(), 3, "{output}");
+}

@@ -6,6 +6,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use rustix::process::Signal;
+
 use super::{connect, founded, get, http_address, read_to_end, send_raw};
 use crate::support::cluster::{Cluster, acting};
 use crate::support::node::Node;
@@ -251,6 +253,33 @@ fn other_protocols_and_pipelined_requests_get_at_most_one_reply() {
     assert!(text.starts_with("HTTP/1.1 200 ") && text.matches("HTTP/1.1 ").count() == 1, "{text}");
 
     assert_undisturbed(&cluster, &address);
+}
+
+/// H54
+#[test]
+fn the_names_of_the_variable_are_accepted_beside_those_of_an_existing_node_yaml() {
+    let mut cluster = super::founded_with(1, |_| "http_hosts: [shop.example.net]\n".to_owned());
+    let alpha = cluster.node("alpha");
+    alpha.prefix.extend(["env", "QUORATE_HTTP_HOSTS=quorate, Quorate.shop.svc,"].map(String::from));
+    cluster.start();
+    cluster.until("alpha acts", |view| acting(view, "alpha").map(|_| ()));
+    let address = http_address(&cluster, "alpha");
+
+    let alpha = cluster.node("alpha");
+    alpha.signal(Signal::HUP);
+    eventually("node.yaml is reloaded", || alpha.log().contains("reloaded").then_some(()));
+    assert!(!alpha.log().contains("needs a restart"), "{}", alpha.log());
+
+    for (host, status) in [
+        ("quorate:9902", 200),
+        ("quorate.shop.svc", 200),
+        ("shop.example.net", 200),
+        ("quorate.shop", 403),
+        ("quorate.evil.example", 403),
+    ] {
+        let request = format!("GET /leader HTTP/1.1\r\nHost: {host}\r\n\r\n");
+        assert_eq!(send_raw(&address, request.as_bytes()).unwrap().status, status, "{host}");
+    }
 }
 
 /// H54

@@ -68,6 +68,23 @@ fn three_nodes_with_the_same_variables_become_one_cluster_in_any_order() {
 }
 
 #[test]
+fn a_missing_node_yaml_beside_a_state_is_explained_and_not_written_again() {
+    let mut cluster = empty(1);
+    let alpha = cluster.node("alpha");
+    alpha.fail_to_start().refused(66, &["run `quorate init` or `quorate join` first"]);
+
+    set_environment(alpha, &["QUORATE_CLUSTER=shop"]);
+    alpha.start();
+    await_log(alpha, "serving");
+    alpha.end(Signal::TERM);
+
+    let node_yaml = alpha.home.join("node.yaml");
+    fs::remove_file(&node_yaml).unwrap();
+    alpha.fail_to_start().refused(66, &["has the state of a node", "belongs on the volume"]);
+    assert!(!node_yaml.exists());
+}
+
+#[test]
 fn variables_are_ignored_once_a_state_exists_and_create_no_cluster_after_its_loss() {
     let mut cluster = empty(1);
     let alpha = cluster.node("alpha");
