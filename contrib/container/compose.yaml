@@ -5,15 +5,18 @@
 #   docker compose exec bravo quorate status
 #   docker compose stop alpha                  # mastership moves
 #
+# To run your own program on the master, name your image in .env as QUORATE_IMAGE: see containers.md.
+#
 # The status pages are at http://localhost:9902, 9912 and 9922. They have no login, so only this machine reaches them.
 # After `quorate web enable --url https://localhost:9943`, the web interface is there, and at 9953 and 9963.
 x-node: &node
-  image: localhost/quorate:latest
+  image: ${QUORATE_IMAGE:-localhost/quorate:latest}
   restart: unless-stopped
   # A master waits for its programs and hooks.
   stop_grace_period: 10m
   read_only: true
-  tmpfs: [/run, /tmp]
+  # Without the mode, an image that has no /tmp gets one that only root can write, from its second start on.
+  tmpfs: [/run, "/tmp:mode=1777"]
   cap_drop: [ALL]
   # Only for the floating address of a service, in the containers' own network.
   cap_add: [NET_ADMIN, NET_RAW]

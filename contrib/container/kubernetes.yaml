@@ -2,7 +2,10 @@
 #
 #   openssl rand -hex 16 | kubectl create secret generic quorate --from-file=secret=/dev/stdin
 #
-# A pod that has lost its volume needs a join token as the key `token` of the secret quorate-join, and a restart.
+# containers.md explains how to run your own program, and how to replace a lost volume.
+#
+# The pods run as the image's user, which is root in the image of quorate. For a new cluster, prefer
+# kubernetes-restricted.yaml. That file cannot use volumes that root has written.
 apiVersion: v1
 kind: Service
 metadata: {name: quorate}
@@ -21,16 +24,19 @@ spec:
   replicas: 3
   # After an outage, the first pod is not ready without the second.
   podManagementPolicy: Parallel
-  # A node that has just started does not vote for `dead_after`.
-  minReadySeconds: 10
+  # Two new pods have to find each other in DNS before the third pod stops. This allows for records that are a minute late.
+  minReadySeconds: 35
   selector: {matchLabels: {app: quorate}}
   template:
     metadata: {labels: {app: quorate}}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # With an `fsGroup`, the default would open the node's key to that group in each new pod.
-      securityContext: {fsGroupChangePolicy: OnRootMismatch}
+      securityContext:
+        # With an `fsGroup`, the default would open the node's key to that group in each new pod.
+        fsGroupChangePolicy: OnRootMismatch
+        # For ping checks. The range must include a group of the pod. With `hostNetwork`, remove this line.
+        sysctls: [{name: net.ipv4.ping_group_range, value: "0 65535"}]
       # A master waits for its programs and hooks.
       terminationGracePeriodSeconds: 600
       affinity:
@@ -49,13 +55,21 @@ spec:
                 quorate-0=quorate-0.quorate.$(NAMESPACE).svc.cluster.local,
                 quorate-1=quorate-1.quorate.$(NAMESPACE).svc.cluster.local,
                 quorate-2=quorate-2.quorate.$(NAMESPACE).svc.cluster.local
+            - name: QUORATE_HTTP_HOSTS
+              value: >-
+                quorate, $(QUORATE_NAME).quorate,
+                quorate.$(NAMESPACE), $(QUORATE_NAME).quorate.$(NAMESPACE),
+                quorate.$(NAMESPACE).svc, $(QUORATE_NAME).quorate.$(NAMESPACE).svc,
+                quorate.$(NAMESPACE).svc.cluster.local
             - {name: QUORATE_SECRET, valueFrom: {secretKeyRef: {name: quorate, key: secret}}}
             - {name: QUORATE_JOIN, valueFrom: {secretKeyRef: {name: quorate-join, key: token, optional: true}}}
           # Nothing answers while a node waits to join.
           startupProbe: {httpGet: {path: /liveness, port: 9902}, periodSeconds: 2, failureThreshold: 1800}
           livenessProbe: {httpGet: {path: /liveness, port: 9902}, periodSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readiness, port: 9902}, periodSeconds: 2}
-          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: state, mountPath: /var/lib/quorate}
   volumeClaimTemplates:

@@ -5,6 +5,7 @@ mod building;
 mod commands;
 mod evidence;
 mod imports;
+mod manifests;
 mod parsers;
 mod pointers;
 mod promises;

@@ -11,7 +11,7 @@ use super::source::{program_files, root};
 
 /// Hyphenated words in the documentation that look like diagnostic codes, but are not. Most are
 /// names from other programs.
-const OTHER_WORDS: [&str; 17] = [
+const OTHER_WORDS: [&str; 19] = [
     "agent-check",
     "bind-dynamic",
     "bind-interfaces",
@@ -22,6 +22,7 @@ const OTHER_WORDS: [&str; 17] = [
     "lowest-id",
     "maintenance-mode",
     "min-replicas-to-write",
+    "my-app",
     "no-resolv",
     "quorate-postgres",
     "resource-stickiness",
@@ -29,6 +30,7 @@ const OTHER_WORDS: [&str; 17] = [
     "supervise-daemon",
     "todc-utils",
     "x-goog-if-generation-match",
+    "x-cluster",
 ];
 
 /// The phrases that mark the following number as an exit code.

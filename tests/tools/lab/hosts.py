@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -35,7 +36,8 @@ def debian():
 
 def debian_with_docker() -> Path:
     """A minimal Debian 13, because Debian 12 has no `docker compose`. It is made once."""
-    packages = "systemd,iproute2,docker.io,docker-cli,docker-compose,busybox-static"
+    packages = "systemd,iproute2,busybox-static,containernetworking-plugins,openssl"
+    packages += ",docker.io,docker-cli,docker-buildx,docker-compose"
     return bootstrap(ROOT / "target/debian-docker", "trixie", [f"--include={packages}"])
 
 
@@ -186,6 +188,16 @@ def write(host: Host, path: str, text: str, mode: int = 0o644) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(text)
     file.chmod(mode)
+
+
+def install_docker(host: Host, options: str = "") -> None:
+    """Installs the units of Docker on a host of `debian_with_docker`, which has no D-Bus and loads no modules."""
+    for name in "docker.service", "docker.socket", "containerd.service":
+        unit = (debian_with_docker() / "usr/lib/systemd/system" / name).read_text()
+        write(host, f"/etc/systemd/system/{name}", re.sub(".*modprobe.*", "", unit))
+    write(host, "/etc/default/docker", f'DOCKER_OPTS="--exec-opt native.cgroupdriver=cgroupfs {options}"\n')
+    write(host, "/etc/resolv.conf", "")
+    host.do("systemctl daemon-reload")
 
 
 def processes(host: Host, program: str) -> list[int]:

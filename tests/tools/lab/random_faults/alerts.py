@@ -4,7 +4,7 @@ import http.server
 import json
 import threading
 
-from ..hosts import Host
+from ..hosts import Installation
 from .history import tell
 
 PORT = 8080
@@ -13,7 +13,7 @@ PORT = 8080
 class Alerts:
     """Listens in the network of the calling thread, at `address`, as the default contact of the cluster of `host`."""
 
-    def __init__(self, host: Host, address: str) -> None:
+    def __init__(self, host: Installation, address: str) -> None:
         # The last message of each incident that has not ended.
         self.open: dict[str, str] = {}
         receive = self.receive

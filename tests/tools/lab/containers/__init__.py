@@ -1,0 +1,1 @@
+"""The commands of containers.md, on real Docker and Kubernetes. `play` describes the tests."""
