@@ -228,11 +228,8 @@ fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
 /// about to restart. The restart clears the failure (R302). The sign of an update is that this
 /// daemon has started recently, and later than the daemon of that node.
 fn awaits_rollout(status: &StatusReport, finding: &Finding) -> bool {
-    let Some(node) = finding.node.as_deref() else { return false };
-    let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name));
-    let is_command_line =
-        service.and_then(|it| it.on(node)).is_some_and(ServiceNodeReport::is_from_command_line);
-    if !finding.is(Code::StartFailed) || !is_command_line {
+    let Some(service) = service_on_node(status, finding) else { return false };
+    if !finding.is(Code::StartFailed) || !service.is_from_command_line() {
         return false;
     }
 
@@ -240,7 +237,7 @@ fn awaits_rollout(status: &StatusReport, finding: &Finding) -> bool {
         let ranked = status.ranking.nodes.iter().find(|it| it.id == id)?;
         Some(Duration::from_millis(ranked.age_ms))
     };
-    match (uptime_of(&status.node), uptime_of(node)) {
+    match (uptime_of(&status.node), uptime_of(&service.node)) {
         (Some(own), Some(other)) => own < other && own < ROLLOUT_WITHIN,
         (None, _) | (_, None) => false,
     }
@@ -249,10 +246,18 @@ fn awaits_rollout(status: &StatusReport, finding: &Finding) -> bool {
 /// Returns whether `finding` is about a service that is on trial: it is running again on the
 /// finding's node, but is still marked as failed there.
 fn is_on_trial(status: &StatusReport, finding: &Finding) -> bool {
-    let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name));
-    let node = service.and_then(|it| it.on(finding.node.as_deref()?));
+    let node = service_on_node(status, finding);
     is_about_obstacle(finding)
         && node.is_some_and(|it| it.has_failed_run && it.state == Some(ServiceState::Running))
+}
+
+/// Returns the state of the service that `finding` is about, on the node of that finding.
+fn service_on_node<'a>(
+    status: &'a StatusReport,
+    finding: &Finding,
+) -> Option<&'a ServiceNodeReport> {
+    let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name))?;
+    service.on(finding.node.as_deref()?)
 }
 
 /// Returns whether `finding` is about a service outage, a lost quorum or a failing contact. No
