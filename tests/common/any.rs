@@ -15,8 +15,8 @@ use quorate_protocol::fitness::{Doubt, Unfitness};
 use quorate_protocol::membership::{ChangeRefusal, Unheard};
 use quorate_protocol::message::{
     Append, AppendAck, Echo, Fetch, Handover, HandoverRefusal, HandoverReply, Heartbeat,
-    HeartbeatAck, HeartbeatReply, Message, Offer, PeerState, Release, Released, VoteRefusal,
-    VoteReply, VoteRequest,
+    HeartbeatAck, Message, Offer, PeerState, Release, Released, VoteRefusal, VoteReply,
+    VoteRequest, VoterDecision,
 };
 use quorate_protocol::outlook::{
     ExitRule, MasterPosition, MovedByHand, NextStep, OutageReport, Outlook, PendingFailback,
@@ -313,11 +313,11 @@ impl<'a> Any<'a> {
     }
 
     /// Returns a voter's answer, which either grants or refuses a vote or a heartbeat.
-    fn verdict(&mut self) -> HeartbeatReply {
+    fn verdict(&mut self) -> VoterDecision {
         if self.is_so() {
-            HeartbeatReply::Granted
+            VoterDecision::Granted
         } else {
-            HeartbeatReply::Refused(self.vote_refusal())
+            VoterDecision::Refused(self.vote_refusal())
         }
     }
 

@@ -59,7 +59,7 @@ fn a_mutant_switch_is_a_whole_condition_or_follows_the_real_condition() {
                 other => ["&&", "||"].contains(&other),
             };
             let is_known_receiver =
-                ["self", "voter", "self.voter", "reports", "facts.mutation"].contains(&receiver);
+                ["self", "state", "self.state", "reports", "facts.mutation"].contains(&receiver);
 
             assert!(
                 is_well_placed && is_known_receiver,

@@ -182,7 +182,7 @@ pub struct HeartbeatAck {
     pub hash: Hash,
     /// The sender's decision. `Granted` means that the sender promises to vote for no other node
     /// for the requested time (R24).
-    pub verdict: HeartbeatReply,
+    pub verdict: VoterDecision,
     /// The sender's state.
     pub presence: PeerState,
 }
@@ -232,13 +232,13 @@ pub struct VoteReply {
     #[serde(default, skip_serializing_if = "Option::is_none", with = "encoding::optional_names")]
     pub rivals: Option<Arc<[NodeId]>>,
     /// Whether the vote is granted, and if not, why.
-    pub verdict: HeartbeatReply,
+    pub verdict: VoterDecision,
 }
 
 /// A voter's decision on a heartbeat or on a request for a vote.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum HeartbeatReply {
+pub enum VoterDecision {
     Granted,
     Refused(VoteRefusal),
 }

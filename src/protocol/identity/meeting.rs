@@ -78,14 +78,14 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// Collects the facts about `voter` at `now`: whether its cluster has a master, and how long
+    /// Collects the facts about this node at `now`: whether its cluster has a master, and how long
     /// its daemons have run.
-    pub(crate) fn of(voter: &NodeState, view: &ClusterView, now: Moment) -> Self {
+    pub(crate) fn of(state: &NodeState, view: &ClusterView, now: Moment) -> Self {
         let without_master_for = now.held_since(view.since);
-        let dead_after = voter.dead_after();
+        let dead_after = state.dead_after();
 
         let leadership = match &view.master {
-            Some(master) if master.id == voter.me => Leadership::Master,
+            Some(master) if master.id == state.me => Leadership::Master,
             Some(_) => Leadership::Follower,
             // This daemon has seen no master since it started (`changes` is 0). A live master would
             // have sent a heartbeat within a quarter of `dead_after`, so the cluster has none. No
@@ -98,9 +98,9 @@ impl Standing {
             None => Leadership::Pending,
         };
 
-        let reachable = voter.other_voters().filter(|other| voter.heard(other, now).is_some());
-        let ages = reachable.map(|other| preference::age(voter, &other.id, now));
-        Self { leadership, uptime: ages.fold(voter.age(now), Duration::max) }
+        let reachable = state.other_voters().filter(|other| state.heard(other, now).is_some());
+        let ages = reachable.map(|other| preference::age(state, &other.id, now));
+        Self { leadership, uptime: ages.fold(state.age(now), Duration::max) }
     }
 }
 

@@ -47,18 +47,18 @@ impl Node {
 
         let Some((master, term)) = self.edit_recipient(now) else {
             let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
-            return edit_tracker::reply(&mut self.voter, &asker, no_master);
+            return edit_tracker::reply(&mut self.state, &asker, no_master);
         };
         // A node forwards only one edit at a time.
         if self.forwarded_edit.is_some() {
             let pending = EditOutcome::Rejected(Rejection::EditPending);
-            return edit_tracker::reply(&mut self.voter, &asker, pending);
+            return edit_tracker::reply(&mut self.state, &asker, pending);
         }
 
-        let nonce = self.voter.nonce();
+        let nonce = self.state.nonce();
         let edit = Edit { term, nonce, revision, document };
-        self.voter.send(&master, Message::Edit(edit));
-        let deadline = now.after(self.voter.dead_after() * 2);
+        self.state.send(&master, Message::Edit(edit));
+        let deadline = now.after(self.state.dead_after() * 2);
         self.forwarded_edit = Some(ForwardedEdit { request, nonce, deadline });
     }
 
@@ -68,7 +68,7 @@ impl Node {
         let asker = EditOrigin::Client(request);
         let Role::Master(master) = &mut self.role else {
             let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
-            return edit_tracker::reply(&mut self.voter, &asker, no_master);
+            return edit_tracker::reply(&mut self.state, &asker, no_master);
         };
 
         // Reject changes to the attachment while a handover is planned. A handover waits until all
@@ -76,16 +76,16 @@ impl Node {
         let is_busy = !master.is_settled() || master.plan.is_some();
         let validated = if is_busy {
             Err(Rejection::EditPending)
-        } else if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now)
+        } else if master.held_until(&self.state).is_some() || master.awaits_record(&self.state, now)
         {
             // This node may commit the change in two cases: it holds the lease, or it is shutting
             // down and must commit that its services have stopped (R169).
-            edit_check::validate_attachment(&self.voter, document)
+            edit_check::validate_attachment(&self.state, document)
         } else {
             Err(Rejection::NotMaster { master: None })
         };
 
-        master.decide_edit(&mut self.voter, asker, validated, now);
+        master.decide_edit(&mut self.state, asker, validated, now);
     }
 
     /// Returns the node that decides on edits, and its term. This is normally the master. While a
@@ -96,12 +96,12 @@ impl Node {
             return Some((master.id.clone(), master.term));
         }
 
-        if !self.voter.is_suspended() {
+        if !self.state.is_suspended() {
             return None;
         }
         // During the maintenance, the election winner does not announce itself as master. It still
         // sends heartbeats, so it is the node that this node has promised to support.
-        let promise = self.voter.running_promise(now)?;
+        let promise = self.state.running_promise(now)?;
         Some((promise.holder.clone(), promise.term))
     }
 
@@ -116,10 +116,10 @@ impl Node {
             Role::Master(master) if master.term() == edit.term => {
                 // The message may be a duplicate (R43). If the edit is still pending, the reply
                 // follows later. If it has been decided, repeat the outcome.
-                if master.edit_tracker().is_pending(&asker) && self.voter.keeps(Rule::EditOnce) {
+                if master.edit_tracker().is_pending(&asker) && self.state.keeps(Rule::EditOnce) {
                     return;
                 }
-                if self.voter.keeps(Rule::EditOnce) {
+                if self.state.keeps(Rule::EditOnce) {
                     master.edit_tracker().recall(&asker)
                 } else {
                     None
@@ -129,7 +129,7 @@ impl Node {
         };
 
         match known_outcome {
-            Some(outcome) => edit_tracker::reply(&mut self.voter, &asker, outcome),
+            Some(outcome) => edit_tracker::reply(&mut self.state, &asker, outcome),
             None => self.handle_edit(now, asker, edit.revision, &edit.document),
         }
     }
@@ -137,16 +137,16 @@ impl Node {
     /// Validates an edit on the master, and either rejects it or begins to replicate it.
     fn handle_edit(&mut self, now: Moment, asker: EditOrigin, revision: u64, document: &Document) {
         let Role::Master(master) = &mut self.role else { return };
-        let master_context = master.master_context(&self.voter, &document.config.members);
+        let master_context = master.master_context(&self.state, &document.config.members);
         let editor = match &asker {
-            EditOrigin::Client(_) => &self.voter.me,
+            EditOrigin::Client(_) => &self.state.me,
             EditOrigin::Peer(from, _) => from,
         };
 
         let validated =
-            edit_check::validate(&master_context, &self.voter, editor, revision, document, now);
+            edit_check::validate(&master_context, &self.state, editor, revision, document, now);
         if let Err(Rejection::LeaseTooShort) = &validated
-            && let Some(adaptive) = &mut self.voter.adaptive
+            && let Some(adaptive) = &mut self.state.adaptive
         {
             // The edit was rejected because the current lease is too short. Switch the adaptive
             // timing back to its longest lease, so that the edit can succeed when the daemon
@@ -154,7 +154,7 @@ impl Node {
             adaptive.learn_again(now);
         }
 
-        master.decide_edit(&mut self.voter, asker, validated, now);
+        master.decide_edit(&mut self.state, asker, validated, now);
     }
 
     /// Passes the master's reply on to the client, if it answers the edit that this node has
@@ -178,7 +178,7 @@ impl Node {
 
     fn end_forwarded_edit(&mut self, outcome: EditOutcome) {
         if let Some(ForwardedEdit { request, .. }) = self.forwarded_edit.take() {
-            self.voter.effects.answers.push((request, ClientReply::Edited(outcome)));
+            self.state.effects.answers.push((request, ClientReply::Edited(outcome)));
         }
     }
 }

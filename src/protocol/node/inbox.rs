@@ -5,9 +5,8 @@
 //! `Node::step` does that by advancing the current role after every message.
 //!
 //! A *promise* is a voter's commitment not to elect another master for a given time. A *position*
-//! is the term and version of a cluster.yaml. `self.voter` is the state that all roles share, and
-//! exists on non-voters too. `keeps(rule)` is a switch that only mutation tests turn off. Read it
-//! as `true`.
+//! is the term and version of a cluster.yaml. `keeps(rule)` is a switch that only mutation tests
+//! turn off. Read it as `true`.
 //!
 //! The handlers in this file change the term and the role as follows. `receive` passes the replies
 //! to a master's or a candidate's messages to that role, and drops them in any other role.
@@ -35,17 +34,17 @@
 //!
 //! | field | written by | used by |
 //! |---|---|---|
-//! | `voter.pending_term` | `on_heartbeat` | `NodeState::stopped`, which takes and adopts it |
+//! | `state.pending_term` | `on_heartbeat` | `NodeState::stopped`, which takes and adopts it |
 //! | `timeout_now_of` | `on_timeout_now` | the same function, to ignore a duplicate |
-//! | `voter.forced_term` | `on_timeout_now` | `Status::is_forced`, while the node is in that term |
+//! | `state.forced_term` | `on_timeout_now` | `Status::is_forced`, while the node is in that term |
 
 use core::time::Duration;
 
 use crate::data::durable::Document;
 use crate::data::effects::{Alarm, StopReason};
 use crate::data::message::{
-    Append, AppendAck, Fetch, Heartbeat, HeartbeatReply, Message, Offer, PeerState, Release,
-    Released, VoteRefusal, VoteReply, VoteRequest,
+    Append, AppendAck, Fetch, Heartbeat, Message, Offer, PeerState, Release, Released, VoteRefusal,
+    VoteReply, VoteRequest, VoterDecision,
 };
 use crate::data::types::{Moment, NodeId, Term};
 use crate::data::undo::ReleasedTerm;
@@ -68,12 +67,12 @@ enum ReportKind {
 impl Node {
     /// Dispatches a message from a peer. Messages from non-members are ignored.
     pub(crate) fn receive(&mut self, now: Moment, from: &NodeId, message: Message) {
-        if *from == self.voter.me || !self.voter.knows(from) {
+        if *from == self.state.me || !self.state.knows(from) {
             return;
         }
 
-        let dead_after = self.voter.dead_after();
-        self.voter.peers.touch(from, now, dead_after);
+        let dead_after = self.state.dead_after();
+        self.state.peers.touch(from, now, dead_after);
 
         match message {
             Message::Beat(presence) => self.note_report(now, from, presence, ReportKind::Beat),
@@ -84,7 +83,7 @@ impl Node {
             Message::HeartbeatAck(ack) => {
                 self.note_report(now, from, ack.presence.clone(), ReportKind::Renewal);
                 if let Role::Master(master) = &mut self.role {
-                    let transition = master.on_heartbeat_ack(&mut self.voter, from, &ack, now);
+                    let transition = master.on_heartbeat_ack(&mut self.state, from, &ack, now);
                     self.enter_role(transition, now);
                 }
             }
@@ -93,21 +92,21 @@ impl Node {
             Message::PreVoteReply(vote_reply) => {
                 if let Role::Candidate(candidate) = &mut self.role {
                     let transition =
-                        candidate.on_pre_vote_reply(&mut self.voter, from, &vote_reply, now);
+                        candidate.on_pre_vote_reply(&mut self.state, from, &vote_reply, now);
                     self.enter_role(transition, now);
                 }
             }
             Message::VoteReply(vote_reply) => {
                 if let Role::Candidate(candidate) = &mut self.role {
                     let transition =
-                        candidate.on_vote_reply(&mut self.voter, from, &vote_reply, now);
+                        candidate.on_vote_reply(&mut self.state, from, &vote_reply, now);
                     self.enter_role(transition, now);
                 }
             }
             Message::Append(append) => self.on_append(now, from, append),
             Message::AppendAck(ack) => {
                 if let Role::Master(master) = &mut self.role {
-                    let transition = master.on_append_ack(&mut self.voter, from, &ack, now);
+                    let transition = master.on_append_ack(&mut self.state, from, &ack, now);
                     self.enter_role(transition, now);
                 }
             }
@@ -129,7 +128,7 @@ impl Node {
     /// Returns whether `peer` is the last master that this node has recognized, and `term` is the
     /// term of that mastership.
     fn is_recognized_master(&self, peer: &NodeId, term: Term) -> bool {
-        self.voter.master_of.as_ref() == Some(&(term, peer.clone()))
+        self.state.master_of.as_ref() == Some(&(term, peer.clone()))
     }
 
     /// Makes this node a follower, which may run for election again after the normal delay.
@@ -142,59 +141,59 @@ impl Node {
     /// Processes the state that a peer reports in a beat, a heartbeat or an acknowledgement.
     fn note_report(&mut self, now: Moment, from: &NodeId, presence: PeerState, kind: ReportKind) {
         let is_renewal = kind == ReportKind::Renewal;
-        let timing = self.voter.timing();
+        let timing = self.state.timing();
         let peer_position = presence.position;
-        self.voter.on_peer_outlook(from, presence.outlook.as_deref(), now);
-        self.voter.on_peer_sample(from, &presence, now);
-        self.voter.on_peer_last_master(from, &presence, now);
-        self.voter.on_peer_undo(from, &presence, now);
+        self.state.on_peer_outlook(from, presence.outlook.as_deref(), now);
+        self.state.on_peer_sample(from, &presence, now);
+        self.state.on_peer_last_master(from, &presence, now);
+        self.state.on_peer_undo(from, &presence, now);
 
         // These two values depend on the peer's previous report, so compute them before
         // `note_report` replaces it.
-        let was_exiting = self.voter.is_exiting(from);
-        let lateness = self.voter.lateness(from, &presence, is_renewal, now);
+        let was_exiting = self.state.is_exiting(from);
+        let lateness = self.state.lateness(from, &presence, is_renewal, now);
 
         let is_clock_newly_fast =
-            self.voter.peers.note_report(from, &self.voter.me, presence, is_renewal, now, &timing);
+            self.state.peers.note_report(from, &self.state.me, presence, is_renewal, now, &timing);
         if is_clock_newly_fast {
-            self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
+            self.state.alarm(Alarm::ClockRate { voter: from.clone() }, now);
         }
 
         // With adaptive timing, the observed delays determine the length of the lease.
         if let Some(lateness) = lateness
-            && let Some(adaptive) = &mut self.voter.adaptive
+            && let Some(adaptive) = &mut self.state.adaptive
         {
-            let round_trip = self.voter.peers.get(from).and_then(|peer| peer.round_trip);
+            let round_trip = self.state.peers.get(from).and_then(|peer| peer.round_trip);
             adaptive.note_delay(from, lateness.max(round_trip.unwrap_or_default()));
         }
 
         // A voter has announced that it will exit. If this master needs a majority while it stops,
         // the voter waits for the master's reply before it exits (R168). Send that reply at once,
         // in a heartbeat.
-        let has_just_announced_exit = !was_exiting && self.voter.is_exiting(from);
+        let has_just_announced_exit = !was_exiting && self.state.is_exiting(from);
         if let Role::Master(master) = &mut self.role
             && has_just_announced_exit
-            && self.voter.departure.needs_majority()
+            && self.state.departure.needs_majority()
         {
-            master.heartbeat_new_peer(&mut self.voter, from, now);
+            master.heartbeat_new_peer(&mut self.state, from, now);
         }
 
         if !self.is_master() {
-            self.voter.fetch_if_behind(from, peer_position, now);
+            self.state.fetch_if_behind(from, peer_position, now);
         }
     }
 
     /// Handles a master's heartbeat. `follower::on_heartbeat` checks it, gives the promise and
     /// replies, whatever this node's role is. This function then adjusts the role.
     fn on_heartbeat(&mut self, now: Moment, from: &NodeId, beat: &Heartbeat) {
-        match follower::on_heartbeat(&mut self.voter, from, beat, now) {
+        match follower::on_heartbeat(&mut self.state, from, beat, now) {
             HeartbeatOutcome::Nothing => {}
             HeartbeatOutcome::Superseded => {
                 // The heartbeat comes from the master of a later term, but this node still runs
                 // programs from its own term. Stop them, and enter the later term (`pending_term`)
                 // only afterwards.
-                self.voter.pending_term = Some(beat.term);
-                self.voter.stop_acting(StopReason::Superseded { by: from.clone() }, now, now);
+                self.state.pending_term = Some(beat.term);
+                self.state.stop_acting(StopReason::Superseded { by: from.clone() }, now, now);
                 if self.is_master() {
                     self.become_follower(now);
                 }
@@ -212,7 +211,7 @@ impl Node {
 
     /// Replies to a pre-vote request. The reply does not change this node's term or vote.
     fn on_pre_vote(&mut self, now: Moment, from: &NodeId, request: &VoteRequest) {
-        let verdict = self.voter.vote_context(now, self.lease_left(now)).pre_vote(from, request);
+        let verdict = self.state.vote_context(now, self.lease_left(now)).pre_vote(from, request);
         let vote_reply = self.build_vote_reply(now, from, request, verdict);
         self.send_vote_reply(from, Message::PreVoteReply(vote_reply));
         self.fetch_from_candidate(now, from, request);
@@ -224,7 +223,7 @@ impl Node {
         self.note_relayed_release(now, request);
 
         let would_grant = self.vote_verdict(now, from, request).is_ok();
-        let is_deferred = would_grant && self.voter.defer_vote(from, request, now);
+        let is_deferred = would_grant && self.state.defer_vote(from, request, now);
         if !is_deferred {
             self.answer_vote(now, from, request);
         }
@@ -233,11 +232,11 @@ impl Node {
     /// Replies to the vote requests that were waiting for a new measurement of how up to date this
     /// node's data is, once that measurement has finished or timed out (R96).
     pub(crate) fn answer_deferred_votes(&mut self, now: Moment) {
-        for (from, request) in self.voter.sampler.take_ready_votes() {
+        for (from, request) in self.state.sampler.take_ready_votes() {
             // While the vote request was waiting, another node may have become master, and this
             // node may have promised to support it. Send no reply in that case. The new master's
             // heartbeats will make the candidate give up.
-            if self.voter.running_promise(now).is_none_or(|promise| promise.holder == from) {
+            if self.state.running_promise(now).is_none_or(|promise| promise.holder == from) {
                 self.answer_vote(now, &from, &request);
             }
         }
@@ -250,7 +249,7 @@ impl Node {
         from: &NodeId,
         request: &VoteRequest,
     ) -> Result<(), VoteRefusal> {
-        self.voter.vote_context(now, self.lease_left(now)).vote(from, request)
+        self.state.vote_context(now, self.lease_left(now)).vote(from, request)
     }
 
     /// Grants or refuses a vote, stores the resulting term and vote, and sends the reply.
@@ -259,22 +258,22 @@ impl Node {
         match &verdict {
             // Give the candidate time to win before this node runs for election itself.
             Ok(()) => {
-                self.voter.disk_state.enter_term(request.term, Some(from));
-                let floor = now.after(self.voter.timing().vote_limit());
+                self.state.disk_state.enter_term(request.term, Some(from));
+                let floor = now.after(self.state.timing().vote_limit());
                 self.follow_in_new_term(floor, now);
             }
             // This node refuses its vote because the candidate's cluster.yaml or data is too old.
             // It still adopts the candidate's term (R9).
             Err(VoteRefusal::PositionBehind { .. } | VoteRefusal::DataBehind { .. })
-                if request.term > self.voter.term() =>
+                if request.term > self.state.term() =>
             {
-                self.voter.disk_state.adopt_term(request.term);
+                self.state.disk_state.adopt_term(request.term);
                 let floor = now;
                 self.follow_in_new_term(floor, now);
             }
             // This arm applies only in a mutation test that has disabled the rule.
-            Err(_) if !self.is_master() && !self.voter.keeps(Rule::RefusedTerm) => {
-                self.voter.disk_state.adopt_term(request.term);
+            Err(_) if !self.is_master() && !self.state.keeps(Rule::RefusedTerm) => {
+                self.state.disk_state.adopt_term(request.term);
             }
             // After any other refusal, this node stays in its own term. It may have promised to
             // support the current master, and adopting the candidate's later term would depose that
@@ -290,10 +289,10 @@ impl Node {
     /// Sends the reply to a vote or pre-vote request once the term and the vote are on disk. If the
     /// disk has failed, sends the reply at once, so that the peer learns of the failure.
     fn send_vote_reply(&mut self, to: &NodeId, message: Message) {
-        if self.voter.is_storage_failed() {
-            self.voter.send(to, message);
+        if self.state.is_storage_failed() {
+            self.state.send(to, message);
         } else {
-            self.voter.send_after_vote(to, message);
+            self.state.send_after_vote(to, message);
         }
     }
 
@@ -313,9 +312,9 @@ impl Node {
     /// term is below the candidate's term, and at most this node's term.
     fn note_relayed_release(&mut self, now: Moment, request: &VoteRequest) {
         let Some(Released { holder, term, is_undone }) = &request.release else { return };
-        if self.voter.knows(holder) && *term < request.term && *term <= self.voter.term() {
+        if self.state.knows(holder) && *term < request.term && *term <= self.state.term() {
             let released = ReleasedTerm { term: *term, is_undone: *is_undone };
-            self.voter.record_release(holder, released, now);
+            self.state.record_release(holder, released, now);
         }
     }
 
@@ -323,7 +322,7 @@ impl Node {
     /// master.
     fn fetch_from_candidate(&mut self, now: Moment, from: &NodeId, request: &VoteRequest) {
         if !self.is_master() {
-            self.voter.fetch_if_behind(from, request.position, now);
+            self.state.fetch_if_behind(from, request.position, now);
         }
     }
 
@@ -340,10 +339,10 @@ impl Node {
         // version, but a different hash. The reply then lists the voters in this node's file, to
         // warn the candidate that they could elect a rival master. A request without a hash never
         // conflicts.
-        let hash = request.hash.unwrap_or(self.voter.durable().accepted.hash);
+        let hash = request.hash.unwrap_or(self.state.durable().accepted.hash);
         let has_conflict =
-            self.voter.compare(from, request.position, hash, now) == Relation::Conflict;
-        let durable = self.voter.durable();
+            self.state.compare(from, request.position, hash, now) == Relation::Conflict;
+        let durable = self.state.durable();
         let voters = durable.accepted.config.members.voters().map(|member| member.id.clone());
 
         VoteReply {
@@ -353,10 +352,9 @@ impl Node {
             term: durable.term,
             position: durable.accepted.position,
             storage: durable.identity.storage,
-            // Votes and heartbeats share the type of their verdict.
             verdict: match verdict {
-                Ok(()) => HeartbeatReply::Granted,
-                Err(why) => HeartbeatReply::Refused(why),
+                Ok(()) => VoterDecision::Granted,
+                Err(why) => VoterDecision::Refused(why),
             },
         }
     }
@@ -369,41 +367,41 @@ impl Node {
     fn on_append(&mut self, now: Moment, from: &NodeId, append: Append) {
         let Append { term, document } = append;
         let is_from_master = self.is_recognized_master(from, term);
-        let is_valid = term == self.voter.term()
+        let is_valid = term == self.state.term()
             && document.position.term <= term
-            && document.config.cluster == self.voter.durable().identity.cluster;
-        if !is_from_master || !is_valid || self.voter.is_storage_failed() {
+            && document.config.cluster == self.state.durable().identity.cluster;
+        if !is_from_master || !is_valid || self.state.is_storage_failed() {
             return;
         }
 
         let Document { position, hash, .. } = document;
-        match self.voter.compare(from, position, hash, now) {
-            Relation::Newer => self.voter.disk_state.accept(document),
+        match self.state.compare(from, position, hash, now) {
+            Relation::Newer => self.state.disk_state.accept(document),
             // This node already has the file, and only acknowledges it.
             Relation::Same => {}
             // This arm applies only in a mutation test that has disabled the rule.
-            Relation::Older if !self.voter.keeps(Rule::NewerDocument) => {
-                self.voter.disk_state.accept(document);
+            Relation::Older if !self.state.keeps(Rule::NewerDocument) => {
+                self.state.disk_state.accept(document);
             }
             Relation::Older | Relation::Conflict => return,
         }
 
-        let storage = self.voter.durable().identity.storage;
+        let storage = self.state.durable().identity.storage;
         let ack = Message::AppendAck(AppendAck { term, position, hash, storage });
-        if self.voter.keeps(Rule::DurableAck) {
-            self.voter.send_after_record(from, ack);
+        if self.state.keeps(Rule::DurableAck) {
+            self.state.send_after_record(from, ack);
         } else {
             // Only a mutation test acknowledges a file that may not be on disk yet.
-            self.voter.send(from, ack);
+            self.state.send(from, ack);
         }
     }
 
     /// Offers this node's cluster.yaml to a peer that has asked for it, if it is newer than the
     /// peer's.
     fn on_fetch(&mut self, from: &NodeId, fetch: &Fetch) {
-        let document = self.voter.durable().accepted.clone();
-        if document.position > fetch.have && !self.voter.is_storage_failed() {
-            self.voter.send_after_record(from, Message::Offer(Offer { document }));
+        let document = self.state.durable().accepted.clone();
+        if document.position > fetch.have && !self.state.is_storage_failed() {
+            self.state.send_after_record(from, Message::Offer(Offer { document }));
         }
     }
 
@@ -415,18 +413,18 @@ impl Node {
         // Reject a term that is implausibly far above all known terms. An operator may raise the
         // term on purpose with the key `term` in cluster.yaml, so the value of that key in the
         // offered file counts as known.
-        let highest_term = self.voter.durable().highest_term().max(document.config.term);
+        let highest_term = self.state.durable().highest_term().max(document.config.term);
         if highest_term.is_jump_to(position.term) {
-            self.voter.alarm(Alarm::TermJump { peer: from.clone(), term: position.term }, now);
+            self.state.alarm(Alarm::TermJump { peer: from.clone(), term: position.term }, now);
             return;
         }
 
-        let may_accept = document.config.cluster == self.voter.durable().identity.cluster
-            && self.voter.activity == Activity::Idle
-            && !self.voter.is_storage_failed()
+        let may_accept = document.config.cluster == self.state.durable().identity.cluster
+            && self.state.activity == Activity::Idle
+            && !self.state.is_storage_failed()
             && !self.is_master();
-        if may_accept && self.voter.compare(from, position, hash, now) == Relation::Newer {
-            self.voter.disk_state.accept(document);
+        if may_accept && self.state.compare(from, position, hash, now) == Relation::Newer {
+            self.state.disk_state.accept(document);
             if matches!(self.role, Role::Candidate(_)) {
                 self.become_follower(now);
             }
@@ -439,15 +437,15 @@ impl Node {
     fn on_release(&mut self, now: Moment, from: &NodeId, release: &Release) {
         // The master's release of its term may arrive several times. On the first one only, notify
         // the sampler, which measures how up to date this node's data is.
-        if !self.voter.has_released(from, release.term) {
-            self.voter.sampler.note_release();
+        if !self.state.has_released(from, release.term) {
+            self.state.sampler.note_release();
         }
-        self.voter.record_release(from, release.released(), now);
+        self.state.record_release(from, release.released(), now);
 
         // If the master has chosen a successor, let that node run for election first.
         if let Role::Follower(follower) = &mut self.role {
             let head_start = match &release.successor {
-                Some(_) => self.voter.timing().head_start(),
+                Some(_) => self.state.timing().head_start(),
                 None => Duration::ZERO,
             };
             follower.yield_until(now.after(head_start));
@@ -458,20 +456,20 @@ impl Node {
     /// (R37, R39).
     fn on_timeout_now(&mut self, now: Moment, from: &NodeId, release: &Release) {
         let term = release.term;
-        self.voter.record_release(from, release.released(), now);
+        self.state.record_release(from, release.released(), now);
 
         // Accept the request only from the master of the current term, and only once (R39). `keeps`
         // is always true outside of mutation tests.
         let is_from_current_master =
-            term == self.voter.term() && self.is_recognized_master(from, term);
-        let is_authorized = is_from_current_master || !self.voter.keeps(Rule::TimeoutNowTerm);
-        let is_for_me = release.successor.as_ref() == Some(&self.voter.me);
+            term == self.state.term() && self.is_recognized_master(from, term);
+        let is_authorized = is_from_current_master || !self.state.keeps(Rule::TimeoutNowTerm);
+        let is_for_me = release.successor.as_ref() == Some(&self.state.me);
         let is_duplicate = self.timeout_now_of == Some(term);
         let is_valid = is_authorized && is_for_me && !is_duplicate;
 
         let can_run = matches!(self.role, Role::Follower(_))
-            && self.voter.activity == Activity::Idle
-            && self.voter.is_able();
+            && self.state.activity == Activity::Idle
+            && self.state.is_able();
         if !is_valid || !can_run {
             return;
         }
@@ -479,7 +477,7 @@ impl Node {
         self.timeout_now_of = Some(term);
         // If the transfer was forced, remember that the winner of the next term need not wait for
         // the old master's cleanup (R224).
-        self.voter.forced_term = if release.is_forced { term.next() } else { None };
+        self.state.forced_term = if release.is_forced { term.next() } else { None };
 
         // The vote requests relay the release to the voters. See `note_relayed_release`.
         let relayed = Released { holder: from.clone(), term, is_undone: release.is_undone };

@@ -70,8 +70,8 @@ pub(crate) enum Role {
 /// | `timeout_now_of` | `on_timeout_now`, for each accepted message | never |
 #[derive(Clone, Hash, Debug)]
 pub struct Node {
-    /// The state that all roles share. Every node has it, even a node that may not vote.
-    pub(crate) voter: NodeState,
+    /// The state that all roles share.
+    pub(crate) state: NodeState,
     /// The current role. Only `enter_role` replaces it, which discards the state of the old role.
     pub(crate) role: Role,
     /// What this node reports about the master and the quorum. It is updated near the end of a
@@ -99,12 +99,12 @@ impl Node {
     /// The caller must have just written `durable` back to disk (R5). All programs that an earlier
     /// process of this node started as master must have stopped.
     pub fn new(durable: Durable, now: Moment, seed: u64) -> Self {
-        let mut voter = NodeState::new(durable, now, seed);
-        let role = Role::Follower(Follower::new(&mut voter, StandDelay::from(now)));
+        let mut state = NodeState::new(durable, now, seed);
+        let role = Role::Follower(Follower::new(&mut state, StandDelay::from(now)));
         let cluster_view = ClusterView::new(now);
 
         Self {
-            voter,
+            state,
             role,
             cluster_view,
             pending_handover: None,
@@ -127,13 +127,13 @@ impl Node {
     ///    wake-up.
     pub fn step(&mut self, now: Moment, input: Input) -> Effects {
         self.check_expired_lease(now);
-        self.voter.adapt_promise(now);
+        self.state.adapt_promise(now);
 
         self.handle_input(now, input);
 
         // Do the work that the input or the passage of time has made due.
-        self.voter.watch_outages(now);
-        self.voter.watch_failbacks(now);
+        self.state.watch_outages(now);
+        self.state.watch_failbacks(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
         self.advance_plan(now);
@@ -144,17 +144,17 @@ impl Node {
         self.share_sample(now);
 
         if !matches!(self.role, Role::Master(_)) {
-            self.beats.send_if_due(&mut self.voter, now);
+            self.beats.send_if_due(&mut self.state, now);
         }
 
         // Report changes of master, and reply to waiting clients.
-        self.cluster_view.observe(&mut self.voter, now);
+        self.cluster_view.observe(&mut self.state, now);
         self.check_pending_handover(now);
         self.expire_forwarded_edit(now);
         self.check_left(now);
 
         self.check_invariants();
-        let mut effects = self.voter.take_effects(now);
+        let mut effects = self.state.take_effects(now);
         effects.wake = self.wake(now);
         effects
     }
@@ -163,11 +163,11 @@ impl Node {
     /// This must happen before the input is handled.
     fn check_expired_lease(&mut self, now: Moment) {
         if let Role::Master(master) = &mut self.role
-            && let Some(transition) = master.check_expired_lease(&mut self.voter, now)
+            && let Some(transition) = master.check_expired_lease(&mut self.state, now)
         {
             self.enter_role(transition, now);
         }
-        self.voter.watch_stop(now);
+        self.state.watch_stop(now);
     }
 
     /// Applies one input. Most inputs only update the state, and the rest of `step` acts on it.
@@ -176,52 +176,52 @@ impl Node {
             Input::Tick => {}
             Input::Received { from, message } => self.receive(now, &from, message),
             Input::Connected { to } => self.heartbeat_new_peer(now, &to),
-            Input::Persisted { sequence } => self.voter.persisted(sequence),
-            Input::PersistRefused => self.voter.storage_refused(),
-            Input::PersistFailed { error } => self.voter.storage_failed(error, now),
+            Input::Persisted { sequence } => self.state.persisted(sequence),
+            Input::PersistRefused => self.state.storage_refused(),
+            Input::PersistFailed { error } => self.state.storage_failed(error, now),
             Input::Withdraw { reason } => {
-                self.voter.withdrawn = Some(reason);
+                self.state.withdrawn = Some(reason);
                 if matches!(self.role, Role::Candidate(_)) {
                     self.enter_role(Transition::Follow(StandDelay::from(now)), now);
                 }
             }
-            Input::Resume => self.voter.withdrawn = None,
-            Input::Stopped { term } => self.voter.stopped(term),
-            Input::Undo(report) => self.voter.set_undo(report, now),
-            Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
-            Input::RunsJob(runs_job) => self.voter.runs_job = runs_job,
+            Input::Resume => self.state.withdrawn = None,
+            Input::Stopped { term } => self.state.stopped(term),
+            Input::Undo(report) => self.state.set_undo(report, now),
+            Input::StopTime(stop_time) => self.state.stop_time = stop_time,
+            Input::RunsJob(runs_job) => self.state.runs_job = runs_job,
             Input::HooksChanged => {
-                self.voter.has_given_up = false;
-                self.voter.has_failed_to_undo = false;
+                self.state.has_given_up = false;
+                self.state.has_failed_to_undo = false;
             }
-            Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
-            Input::FormerHolders(nodes) => self.voter.former_holders = nodes,
+            Input::AwaitsFence(awaits) => self.state.awaits_fence = awaits,
+            Input::FormerHolders(nodes) => self.state.former_holders = nodes,
             Input::HandBack { to } => self.plan_hand_back(now, to),
-            Input::IsHolder(is_holder) => self.voter.departure.is_holder = is_holder,
-            Input::EndRecorded { term } => self.voter.departure.recorded_end = Some(term),
+            Input::IsHolder(is_holder) => self.state.departure.is_holder = is_holder,
+            Input::EndRecorded { term } => self.state.departure.recorded_end = Some(term),
             Input::LeftBehind { node, term } => {
-                self.voter.alarm(Alarm::NotUndone { node, term }, now)
+                self.state.alarm(Alarm::NotUndone { node, term }, now)
             }
-            Input::CrashCleared { term } => self.voter.release_crashed(term, now),
+            Input::CrashCleared { term } => self.state.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {
-                self.voter.alarm(Alarm::Suspicion(clock_fault), now);
+                self.state.alarm(Alarm::Suspicion(clock_fault), now);
                 if let Role::Master(master) = &mut self.role {
-                    master.require_fresh_lease(&mut self.voter, now);
+                    master.require_fresh_lease(&mut self.state, now);
                 }
             }
             Input::Condition(fitness) => {
-                let old = core::mem::replace(&mut self.voter.fitness, fitness);
-                self.voter.watch_definitions(&old, now);
+                let old = core::mem::replace(&mut self.state.fitness, fitness);
+                self.state.watch_definitions(&old, now);
                 if let Role::Master(master) = &mut self.role {
-                    master.on_fitness(&mut self.voter, &old, now);
+                    master.on_fitness(&mut self.state, &old, now);
                 }
             }
-            Input::Sampled { began } => self.voter.sampled(began),
+            Input::Sampled { began } => self.state.sampled(began),
             Input::Asked { request, client_request } => self.ask(now, request, client_request),
             // `Leave` and `Restart` both shut the daemon down, but only `Leave` announces that this
             // node will not be back soon (R168).
             Input::Leave => {
-                self.voter.departure.announced.get_or_insert(now);
+                self.state.departure.announced.get_or_insert(now);
                 self.leave(now);
             }
             Input::Restart => self.leave(now),
@@ -234,15 +234,15 @@ impl Node {
     #[cfg(test)]
     pub(crate) fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
         let mut node = Self::new(durable, now, seed);
-        node.voter.rng = node.voter.rng.without_jitter();
-        node.role = Role::Follower(Follower::new(&mut node.voter, StandDelay::from(now)));
+        node.state.rng = node.state.rng.without_jitter();
+        node.role = Role::Follower(Follower::new(&mut node.state, StandDelay::from(now)));
         node
     }
 
     /// Disables `rule` in this node, for mutation tests.
     #[cfg(test)]
     pub fn without(mut self, rule: Rule) -> Self {
-        self.voter.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
+        self.state.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
         self
     }
 
@@ -250,103 +250,103 @@ impl Node {
     /// makes outside of `step`.
     #[cfg(test)]
     pub(crate) fn mutation(&self) -> &crate::mutant::Mutation {
-        &self.voter.disk_state.mutation
+        &self.state.disk_state.mutation
     }
 
     /// Restores the hold-off that began when the previous process stepped down. For the duration
     /// `left`, the node runs for election only if no other node can lead.
     pub fn held_off(mut self, left: Duration, now: Moment) -> Self {
-        self.voter.hold_off = Some(now.after(left));
+        self.state.hold_off = Some(now.after(left));
         self
     }
 
     /// Restores the value of [`Self::has_given_up`] from the previous process.
     pub fn with_given_up(mut self, has_given_up: bool) -> Self {
-        self.voter.has_given_up = has_given_up;
+        self.state.has_given_up = has_given_up;
         self
     }
 
     /// Returns whether this node gave up its last term as master because a hook or a program kept
     /// failing. The caller must preserve this value across restarts (R41).
     pub fn has_given_up(&self) -> bool {
-        self.voter.has_given_up
+        self.state.has_given_up
     }
 
     /// Declares that the node has a `position` command, which reports how up to date its data is.
     /// The daemon runs the command when `Effects::sample` is set.
     pub fn with_position_command(mut self) -> Self {
-        self.voter.sampler.has_command = true;
+        self.state.sampler.has_command = true;
         self
     }
 
     /// Declares that the node has the program of `quorate serve -- CMD`. The voters then let that
     /// program finish before so many of them exit that no majority remains (R168).
     pub fn with_main_program(mut self) -> Self {
-        self.voter.departure.has_main_program = true;
+        self.state.departure.has_main_program = true;
         self
     }
 
     /// Sets whether the node has a `position` command. This can change at runtime, because the
     /// command may belong to a service that is added or removed.
     pub fn set_position_command(&mut self, has_command: bool) {
-        self.voter.sampler.has_command = has_command;
+        self.state.sampler.has_command = has_command;
     }
 
     /// Sets whether the service that provided the `position` command has been removed from the
     /// cluster (R98).
     pub fn set_position_removed(&mut self, is_removed: bool) {
-        self.voter.sampler.is_position_removed = is_removed;
+        self.state.sampler.is_position_removed = is_removed;
     }
 
     /// Returns the services whose last failure on this node had a cause common to all nodes (R177).
     pub fn shared_failures(&self) -> &BTreeSet<Label> {
-        &self.voter.placement.shared_failures.verdicts
+        &self.state.placement.shared_failures.verdicts
     }
 
     /// Returns the daemon's last report on the cleanup after this node's term as master.
     pub fn undo(&self) -> UndoReport {
-        self.voter.undo
+        self.state.undo
     }
 
     /// Restores the value of [`Self::stored_last_master`] from the previous process.
     pub fn with_last_master(mut self, stored: Option<MasterPosition>) -> Self {
-        self.voter.last_master = LastMaster::restored(stored);
+        self.state.last_master = LastMaster::restored(stored);
         self
     }
 
     /// Returns how up to date the last master's data was, as measured by the `position` command.
     /// The caller must preserve this value across restarts. The value changes rarely (R98).
     pub fn stored_last_master(&self) -> Option<&MasterPosition> {
-        self.voter.last_master.stored.as_ref()
+        self.state.last_master.stored.as_ref()
     }
 
     /// Sets the initial cleanup state of a node with hooks, so that even the node's first message
     /// reports that state.
     pub fn with_undo(mut self, report: UndoReport) -> Self {
-        self.voter.undo = report;
+        self.state.undo = report;
         self
     }
 
     /// Returns the end of the hold-off after a step-down, if there is one. Until then, the node
     /// runs for election only if no other node can lead.
     pub fn hold_off(&self) -> Option<Moment> {
-        self.voter.hold_off
+        self.state.hold_off
     }
 
     /// Returns the newest persistent state, which may not be on disk yet.
     pub fn durable(&self) -> &Durable {
-        self.voter.durable()
+        self.state.durable()
     }
 
     /// Returns the newest cluster.yaml that is known to be committed.
     pub fn committed(&self) -> &Document {
-        &self.voter.durable().committed
+        &self.state.durable().committed
     }
 
     /// Returns the other members that the accepted or the committed cluster.yaml lists. The daemon
     /// connects to these nodes and trusts their keys (R74).
     pub fn known_members(&self) -> Vec<Member> {
-        self.voter.known_members()
+        self.state.known_members()
     }
 
     /// Returns the status of this node at `now`.
@@ -363,14 +363,14 @@ impl Node {
     /// Returns all members in the order in which they would become master at `now`. Members that
     /// cannot lead come last.
     pub fn ranking(&self, now: Moment) -> Vec<RankedMember> {
-        ranking::of(&self.voter, now)
+        ranking::of(&self.state, now)
     }
 
     /// Returns whether this node's cluster has a master, and how long its daemons have been
     /// running. These facts are needed if some nodes have split off by forced recovery. They decide
     /// whether this node gives way to the recovered cluster.
     pub fn standing(&self, now: Moment) -> Standing {
-        Standing::of(&self.voter, &self.cluster_view, now)
+        Standing::of(&self.state, &self.cluster_view, now)
     }
 
     // ---- roles -------------------------------------------------------------------------------
@@ -381,11 +381,11 @@ impl Node {
         for _ in 0..ROLE_CHANGES_MAX {
             let transition = match &mut self.role {
                 Role::Follower(follower) => {
-                    let is_my_turn = follower.decide_to_stand(&mut self.voter, now);
+                    let is_my_turn = follower.decide_to_stand(&mut self.state, now);
                     if is_my_turn { Transition::Stand(None) } else { Transition::Stay }
                 }
-                Role::Candidate(candidate) => candidate.advance(&mut self.voter, now),
-                Role::Master(master) => master.advance(&mut self.voter, now),
+                Role::Candidate(candidate) => candidate.advance(&mut self.state, now),
+                Role::Master(master) => master.advance(&mut self.state, now),
             };
 
             if transition == Transition::Stay {
@@ -406,27 +406,27 @@ impl Node {
 
         let next = match transition {
             Transition::Stay => return,
-            Transition::Follow(timeout) => Role::Follower(Follower::new(&mut self.voter, timeout)),
+            Transition::Follow(timeout) => Role::Follower(Follower::new(&mut self.state, timeout)),
             Transition::Stand(release) => {
-                match Candidate::begin(&mut self.voter, release, failed_elections, now) {
+                match Candidate::begin(&mut self.state, release, failed_elections, now) {
                     Some(candidate) => Role::Candidate(candidate),
                     None => {
                         // The node may not run for election yet. Try again later.
-                        let floor = now.after(self.voter.timing().round_limit());
+                        let floor = now.after(self.state.timing().round_limit());
                         let timeout = StandDelay { floor, failed_elections, is_eager: false };
-                        Role::Follower(Follower::new(&mut self.voter, timeout))
+                        Role::Follower(Follower::new(&mut self.state, timeout))
                     }
                 }
             }
             Transition::Lead(election_win) => {
-                Role::Master(Box::new(Master::begin(&mut self.voter, election_win, now)))
+                Role::Master(Box::new(Master::begin(&mut self.state, election_win, now)))
             }
         };
 
         // If this node leaves the master role, end the work that only a master can finish.
         if let Role::Master(master) = &mut self.role {
-            master.abandon_edit(&mut self.voter);
-            self.voter.sampler.end_survey();
+            master.abandon_edit(&mut self.state);
+            self.state.sampler.end_survey();
         }
         self.role = next;
     }
@@ -434,7 +434,7 @@ impl Node {
     /// Returns the remaining time of this node's own lease, if it holds one.
     pub(crate) fn lease_left(&self, now: Moment) -> Option<Duration> {
         match &self.role {
-            Role::Master(master) => master.lease_left(&self.voter, now),
+            Role::Master(master) => master.lease_left(&self.state, now),
             Role::Follower(_) | Role::Candidate(_) => None,
         }
     }
@@ -444,7 +444,7 @@ impl Node {
     /// such as the monitoring state (N9).
     pub fn held_lease(&self) -> Option<(Term, Moment)> {
         match &self.role {
-            Role::Master(master) => Some((master.term(), master.held_until(&self.voter)?)),
+            Role::Master(master) => Some((master.term(), master.held_until(&self.state)?)),
             Role::Follower(_) | Role::Candidate(_) => None,
         }
     }
@@ -457,7 +457,7 @@ impl Node {
         }
 
         if self.held_lease().is_some_and(|(_, until)| !now.may_have_reached(until)) {
-            return Some(self.voter.me.clone());
+            return Some(self.state.me.clone());
         }
 
         // No master is running the services, but an idle election winner may hold the lease. The
@@ -466,11 +466,11 @@ impl Node {
         // - It has committed cluster.yaml in its term.
         // - It is idle on purpose, either for a maintenance, or as a caretaker that only keeps
         //   monitoring alive.
-        let promise = self.voter.running_promise(now)?;
+        let promise = self.state.running_promise(now)?;
         let last_master = self.durable().incumbent.as_ref();
         let is_caretaker = last_master.is_some_and(|id| *id != promise.holder);
         let has_committed = promise.term == self.committed().position.term;
-        if has_committed && (is_caretaker || self.voter.is_suspended()) {
+        if has_committed && (is_caretaker || self.state.is_suspended()) {
             return Some(promise.holder.clone());
         }
         None
@@ -479,16 +479,16 @@ impl Node {
     /// Returns the current master if it is in a planned stop, during which it keeps renewing its
     /// lease (R83). Returns `None` otherwise.
     pub(crate) fn stopping_master(&self, now: Moment) -> Option<&NodeId> {
-        let voter = &self.voter;
+        let state = &self.state;
         if let Role::Master(master) = &self.role {
-            let is_in_time = master.has_planned_stop() && !voter.activity.is_overdue();
-            return is_in_time.then_some(&voter.me);
+            let is_in_time = master.has_planned_stop() && !state.activity.is_overdue();
+            return is_in_time.then_some(&state.me);
         }
 
         // This node is not the master. The master is the node that it has promised to support, so
         // check whether that node last reported a planned stop.
-        let master = &voter.running_promise(now)?.holder;
-        let is_stopping = voter.peers.get(master)?.presence.is_stopping;
+        let master = &state.running_promise(now)?.holder;
+        let is_stopping = state.peers.get(master)?.presence.is_stopping;
         is_stopping.then_some(master)
     }
 
@@ -504,17 +504,17 @@ impl Node {
     /// node in a `Beat` message.
     fn heartbeat_new_peer(&mut self, now: Moment, to: &NodeId) {
         if let Role::Master(master) = &mut self.role {
-            master.heartbeat_new_peer(&mut self.voter, to, now);
+            master.heartbeat_new_peer(&mut self.state, to, now);
             return;
         }
-        self.voter.send_state_to(to, now);
+        self.state.send_state_to(to, now);
     }
 
     /// Requests a run of the `position` command if one is due, and tracks how up to date the last
     /// master's data was (R96, R98).
     fn watch_data(&mut self, now: Moment) {
-        self.voter.watch_samples(matches!(self.role, Role::Master(_)), now);
-        self.voter.watch_last_master(now);
+        self.state.watch_samples(matches!(self.role, Role::Master(_)), now);
+        self.state.watch_last_master(now);
     }
 
     /// Sends this node's state to the other voters at once if there is news about *samples* (R96,
@@ -524,8 +524,8 @@ impl Node {
     /// - This node has a new sample, for which the voters may be waiting.
     /// - This node needs new samples from the voters.
     fn share_sample(&mut self, now: Moment) {
-        if self.voter.sampler.take_news() {
-            for to in self.voter.other_voter_names() {
+        if self.state.sampler.take_news() {
+            for to in self.state.other_voter_names() {
                 self.heartbeat_new_peer(now, &to);
             }
         }
@@ -538,29 +538,29 @@ impl Node {
         let mut next_deadline = NextDeadline::new(now);
         match &self.role {
             Role::Follower(follower) => {
-                follower.add_deadlines(&self.voter, now, &mut next_deadline)
+                follower.add_deadlines(&self.state, now, &mut next_deadline)
             }
             Role::Candidate(candidate) => candidate.add_deadlines(&mut next_deadline),
-            Role::Master(master) => master.add_deadlines(&self.voter, &mut next_deadline),
+            Role::Master(master) => master.add_deadlines(&self.state, &mut next_deadline),
         }
 
         if !matches!(self.role, Role::Master(_)) {
-            next_deadline.waits_until(self.beats.deadline(&self.voter, now));
+            next_deadline.waits_until(self.beats.deadline(&self.state, now));
         }
-        self.voter.sampler.add_deadlines(now, &mut next_deadline);
-        if let Some(promise) = self.voter.running_promise(now) {
+        self.state.sampler.add_deadlines(now, &mut next_deadline);
+        if let Some(promise) = self.state.running_promise(now) {
             next_deadline.waits_until(promise.until);
         }
 
         // Wake up when the stop would become overdue. That is the kill deadline plus the time for
         // killing and the safety margin, by when every process should be dead.
-        if let Activity::Stopping { kill, is_overdue: false, .. } = self.voter.activity {
-            let timing = self.voter.timing();
+        if let Activity::Stopping { kill, is_overdue: false, .. } = self.state.activity {
+            let timing = self.state.timing();
             next_deadline.ends_at(kill.after(timing.kill()).after(timing.margin()));
         }
 
         // Wake up when a peer would begin to count as unreachable.
-        for silence in self.voter.peers.silences(now, self.voter.dead_after()) {
+        for silence in self.state.peers.silences(now, self.state.dead_after()) {
             next_deadline.waits_until(silence);
         }
 
@@ -578,8 +578,8 @@ impl Node {
     /// Asserts the invariants that must hold after every step. The checks run in release builds
     /// too.
     fn check_invariants(&self) {
-        let durable = self.voter.durable();
-        let acting_in = match self.voter.activity {
+        let durable = self.state.durable();
+        let acting_in = match self.state.activity {
             Activity::Acting { term, .. } => Some(term),
             Activity::Idle | Activity::Stopping { .. } => None,
         };
@@ -589,7 +589,7 @@ impl Node {
                 assert_eq!(master.term(), durable.term, "a master is in its own term");
                 assert_eq!(
                     durable.vote.as_ref(),
-                    Some(&self.voter.me),
+                    Some(&self.state.me),
                     "a master voted for itself"
                 );
                 assert!(acting_in.is_none_or(|t| t == master.term()), "it acts in its own term");

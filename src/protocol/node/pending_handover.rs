@@ -98,7 +98,7 @@ impl Node {
             ClientRequest::StepDown { hold_off, reason } => {
                 self.ask_step_down(now, request, hold_off, reason);
             }
-            ClientRequest::Online { node } => self.voter.want_online(node),
+            ClientRequest::Online { node } => self.state.want_online(node),
             ClientRequest::Propose { revision, document } => {
                 self.ask_edit(now, request, revision, document);
             }
@@ -107,7 +107,7 @@ impl Node {
     }
 
     fn answer(&mut self, request: RequestId, answer: ClientReply) {
-        self.voter.effects.answers.push((request, answer));
+        self.state.effects.answers.push((request, answer));
     }
 
     /// Handles a local client's request to transfer mastership to `to`, or to the best node if `to`
@@ -148,9 +148,9 @@ impl Node {
                 Ok(None)
             }
             TransferRoute::ForwardTo(recipient) => {
-                let nonce = self.voter.nonce();
+                let nonce = self.state.nonce();
                 let handover = Handover { nonce, to, is_forced: Some(is_forced) };
-                self.voter.send(&recipient, Message::Handover(handover));
+                self.state.send(&recipient, Message::Handover(handover));
                 Ok(Some(nonce))
             }
         }
@@ -183,10 +183,10 @@ impl Node {
         // The request goes to the master. If there is no master, it goes to the requested
         // successor, which then runs for election. If no successor was named either, this node runs
         // for election.
-        let recipient = master.or(to).unwrap_or(&self.voter.me);
-        if *recipient == self.voter.me {
+        let recipient = master.or(to).unwrap_or(&self.state.me);
+        if *recipient == self.state.me {
             Ok(TransferRoute::StandHere)
-        } else if self.voter.knows(recipient) {
+        } else if self.state.knows(recipient) {
             Ok(TransferRoute::ForwardTo(recipient.clone()))
         } else {
             Err(HandoverRefusal::NotElectable)
@@ -204,23 +204,23 @@ impl Node {
     ) -> Result<NodeId, HandoverRefusal> {
         // This node has already won an election, or is still stopping after its last term.
         let is_winner = matches!(self.role, Role::Master(_)) && !self.is_caretaker();
-        if is_winner || self.voter.activity != Activity::Idle {
+        if is_winner || self.state.activity != Activity::Idle {
             return Err(HandoverRefusal::Underway);
         }
-        if !self.voter.is_able() {
+        if !self.state.is_able() {
             return Err(HandoverRefusal::NotElectable);
         }
 
         // Refuse if this node's data is too far behind that of the last master (R98).
-        let own_position = self.voter.freshness();
-        if !is_forced && let Some(last) = self.voter.barring(&self.voter.me, own_position) {
+        let own_position = self.state.freshness();
+        if !is_forced && let Some(last) = self.state.barring(&self.state.me, own_position) {
             return Err(HandoverRefusal::DataBehind { master: last.value, target: own_position });
         }
 
         // Neither field is ever cleared. `is_forced` counts only until `asked_to_stand` expires.
-        self.voter.asked_to_stand = Some(self.client_deadline(now));
-        self.voter.is_forced = is_forced;
-        Ok(self.voter.me.clone())
+        self.state.asked_to_stand = Some(self.client_deadline(now));
+        self.state.is_forced = is_forced;
+        Ok(self.state.me.clone())
     }
 
     /// Handles a request that this master hand over to any other node, and then avoid running for
@@ -244,15 +244,15 @@ impl Node {
             return self.answer(request, ClientReply::SteppedDown);
         }
 
-        self.voter.failbacks.note_fault();
+        self.state.failbacks.note_fault();
         if StopReason::from(reason).is_giving_up() {
-            self.voter.note_failing_programs(now);
+            self.state.note_failing_programs(now);
         }
 
         // Every reason except an operator's request is a fault, such as a failing hook or program.
         // If automatic handovers are off, refuse the step-down and remain master despite the fault.
-        if reason != StepDownReason::Operator && !self.voter.moves_by_itself() {
-            self.voter.stay_with(reason.into(), now);
+        if reason != StepDownReason::Operator && !self.state.moves_by_itself() {
+            self.state.stay_with(reason.into(), now);
             return self.answer(request, ClientReply::HandoverRefused(HandoverRefusal::ByHandOnly));
         }
 
@@ -275,7 +275,7 @@ impl Node {
         if let Role::Master(master) = &mut self.role
             && !master.has_planned_stop()
         {
-            master.leave(&mut self.voter, reason.into(), now);
+            master.leave(&mut self.state, reason.into(), now);
         }
     }
 
@@ -283,18 +283,18 @@ impl Node {
     /// stopped all services (R77).
     fn has_suspended_master(&self, now: Moment) -> bool {
         let has_master =
-            matches!(self.role, Role::Master(_)) || self.voter.running_promise(now).is_some();
-        self.voter.is_suspended() && has_master
+            matches!(self.role, Role::Master(_)) || self.state.running_promise(now).is_some();
+        self.state.is_suspended() && has_master
     }
 
     /// Returns whether this node holds the lease only for monitoring, and does not act as master
     /// (N9).
     fn is_caretaker(&self) -> bool {
-        matches!(self.role, Role::Master(_)) && self.voter.other_incumbent().is_some()
+        matches!(self.role, Role::Master(_)) && self.state.other_incumbent().is_some()
     }
 
     fn is_acting(&self) -> bool {
-        self.voter.activity.is_acting()
+        self.state.activity.is_acting()
     }
 
     /// Plans a handover if its preconditions hold according to the peers' last reports, and sends a
@@ -313,13 +313,13 @@ impl Node {
         // If the master gives up because a hook or a program keeps failing, only some nodes are
         // worth trying as its successor. `choose_for_programs` selects them.
         if plan.reason.is_giving_up() {
-            plan.choices = Some(master.handover_check(&self.voter, now).choose_for_programs()?);
+            plan.choices = Some(master.handover_check(&self.state, now).choose_for_programs()?);
         }
-        if let PlanVerdict::Refuse(why) = decide_plan(master, &self.voter, &plan, now) {
+        if let PlanVerdict::Refuse(why) = decide_plan(master, &self.state, &plan, now) {
             return Err(why);
         }
 
-        master.heartbeat_all_peers(&mut self.voter, now);
+        master.heartbeat_all_peers(&mut self.state, now);
         master.plan = Some(plan);
         Ok(())
     }
@@ -335,13 +335,13 @@ impl Node {
         let Role::Master(master) = &mut self.role else { return };
 
         let plan = Plan::unasked(None, StopReason::Leaving, now);
-        match decide_plan(master, &self.voter, &plan, now) {
+        match decide_plan(master, &self.state, &plan, now) {
             PlanVerdict::Wait => {
-                master.heartbeat_all_peers(&mut self.voter, now);
+                master.heartbeat_all_peers(&mut self.state, now);
                 master.plan = Some(plan);
             }
             PlanVerdict::Begin(_) | PlanVerdict::Refuse(_) => {
-                master.leave(&mut self.voter, StopReason::Leaving, now);
+                master.leave(&mut self.state, StopReason::Leaving, now);
             }
         }
     }
@@ -350,8 +350,8 @@ impl Node {
     /// repeats the request if the handover does not happen.
     pub(crate) fn plan_hand_back(&mut self, now: Moment, holder: NodeId) {
         let Role::Master(master) = &mut self.role else { return };
-        if master.plan.is_none() && !master.has_planned_stop() && self.voter.awaits_fence {
-            master.heartbeat_all_peers(&mut self.voter, now);
+        if master.plan.is_none() && !master.has_planned_stop() && self.state.awaits_fence {
+            master.heartbeat_all_peers(&mut self.state, now);
             master.plan = Some(Plan::unasked(Some(holder), StopReason::HolderLeads, now));
         }
     }
@@ -364,21 +364,21 @@ impl Node {
 
         // If the decision depends on how up to date the voters' data is, ask them for new
         // measurements (R97).
-        if plan.needs_samples(&self.voter) && !master.has_planned_stop() {
-            self.voter.survey(plan.since, now);
+        if plan.needs_samples(&self.state) && !master.has_planned_stop() {
+            self.state.survey(plan.since, now);
         }
 
-        let begun = match decide_plan(master, &self.voter, &plan, now) {
+        let begun = match decide_plan(master, &self.state, &plan, now) {
             PlanVerdict::Wait => {
                 master.plan = Some(plan);
                 return;
             }
             PlanVerdict::Begin(successor) => {
-                begin_handover(master, &mut self.voter, &plan, &successor, now);
+                begin_handover(master, &mut self.state, &plan, &successor, now);
                 Ok(successor)
             }
             PlanVerdict::Refuse(why) => {
-                give_up_plan(master, &mut self.voter, now);
+                give_up_plan(master, &mut self.state, now);
                 Err(why)
             }
         };
@@ -392,7 +392,7 @@ impl Node {
         match (asker, begun) {
             (Some(EditOrigin::Peer(from, nonce)), begun) => {
                 let reply = HandoverReply { nonce, begun };
-                self.voter.send(&from, Message::HandoverReply(reply));
+                self.state.send(&from, Message::HandoverReply(reply));
             }
             (Some(EditOrigin::Client(_)), Err(why)) => self.refuse_handover(why),
             (Some(EditOrigin::Client(_)), Ok(_)) | (None, _) => {}
@@ -405,7 +405,7 @@ impl Node {
             return;
         };
 
-        let target = to.and_then(|id| self.voter.members().find(&id));
+        let target = to.and_then(|id| self.state.members().find(&id));
         let is_on_standby = target.is_some_and(|member| member.standby.is_some());
         // On the wire, the refusal `Standby` is sent as `HeldOff`, because it has no code of its
         // own. Convert it back if cluster.yaml shows that the intended successor is on standby.
@@ -427,7 +427,7 @@ impl Node {
     ) {
         let deadline = self.client_deadline(now);
         let old_term =
-            self.cluster_view.master.as_ref().map_or(self.voter.term(), |master| master.term);
+            self.cluster_view.master.as_ref().map_or(self.state.term(), |master| master.term);
         let from = self.cluster_view.master.as_ref().map(|master| master.id.clone());
 
         self.pending_handover =
@@ -436,9 +436,9 @@ impl Node {
 
     /// Returns the deadline for a client that begins to wait for a new master at `now`.
     fn client_deadline(&self, now: Moment) -> Moment {
-        let timing = self.voter.timing();
+        let timing = self.state.timing();
         now.after(timing.stop_budget())
-            .after(timing.dead_after() * 2 + self.voter.sampling_allowance())
+            .after(timing.dead_after() * 2 + self.state.sampling_allowance())
     }
 
     /// Handles an operator's transfer request that another node has forwarded. This node receives
@@ -455,7 +455,7 @@ impl Node {
             return;
         }
 
-        let is_for_me = request.to.as_ref() == Some(&self.voter.me);
+        let is_for_me = request.to.as_ref() == Some(&self.state.me);
         let begun = if is_for_me && !self.is_acting() && self.cluster_view.master.is_none() {
             self.stand_for_client(now, request.is_forced == Some(true))
         } else {
@@ -473,7 +473,7 @@ impl Node {
         };
 
         let reply = HandoverReply { nonce: request.nonce, begun };
-        self.voter.send(from, Message::HandoverReply(reply));
+        self.state.send(from, Message::HandoverReply(reply));
     }
 
     /// Passes a peer's refusal of a forwarded transfer on to the waiting client. If the handover
@@ -502,7 +502,7 @@ impl Node {
         }
 
         // Check whether the master has canceled the handover earlier in this step.
-        let called_off = self.voter.effects.events.iter().find_map(|event| {
+        let called_off = self.state.effects.events.iter().find_map(|event| {
             if let Event::HandoverCalledOff { why } = event { Some(why.clone()) } else { None }
         });
         if let Some(why) = called_off {
@@ -541,58 +541,58 @@ impl Node {
 
 /// Decides whether `master` begins the planned handover now, waits or refuses it. Also chooses the
 /// successor.
-fn decide_plan(master: &Master, voter: &NodeState, plan: &Plan, now: Moment) -> PlanVerdict {
-    if !voter.activity.is_acting() {
+fn decide_plan(master: &Master, state: &NodeState, plan: &Plan, now: Moment) -> PlanVerdict {
+    if !state.activity.is_acting() {
         return PlanVerdict::Refuse(HandoverRefusal::NotMaster);
     }
-    if master.has_planned_stop() || plan.yields_to_job(voter) {
+    if master.has_planned_stop() || plan.yields_to_job(state) {
         return PlanVerdict::Refuse(HandoverRefusal::Underway);
     }
 
     // An uncommitted change of cluster.yaml blocks the handover. A recent request waits briefly for
     // the commit.
     if !master.is_settled() {
-        if plan.is_young(voter, now) {
+        if plan.is_young(state, now) {
             return PlanVerdict::Wait;
         }
         return PlanVerdict::Refuse(HandoverRefusal::EditPending);
     }
 
-    master.handover_check(voter, now).decide(plan)
+    master.handover_check(state, now).decide(plan)
 }
 
 /// Carries out `plan`: `master` begins to stop in favour of `successor`.
 fn begin_handover(
     master: &mut Master,
-    voter: &mut NodeState,
+    state: &mut NodeState,
     plan: &Plan,
     successor: &NodeId,
     now: Moment,
 ) {
     if let Some(hold_off) = plan.hold_off {
-        voter.hold_off = Some(now.after(hold_off));
+        state.hold_off = Some(now.after(hold_off));
     }
     if plan.reason == StopReason::Failback {
-        voter.failback_to = Some(successor.clone());
+        state.failback_to = Some(successor.clone());
     }
 
     master.data_check = DataCheck::of(plan);
-    master.hand_over(voter, plan.clone(), Some(successor.clone()), now);
+    master.hand_over(state, plan.clone(), Some(successor.clone()), now);
 
     // The plan is decided, so stop asking the voters for new measurements of their data.
-    voter.sampler.end_survey();
+    state.sampler.end_survey();
 }
 
 /// Cleans up after a plan that was refused.
-fn give_up_plan(master: &mut Master, voter: &mut NodeState, now: Moment) {
+fn give_up_plan(master: &mut Master, state: &mut NodeState, now: Moment) {
     // A master that is shutting down stops even without a successor.
-    if voter.is_leaving && !master.has_planned_stop() {
-        master.leave(voter, StopReason::Leaving, now);
+    if state.is_leaving && !master.has_planned_stop() {
+        master.leave(state, StopReason::Leaving, now);
     }
 
     // Stop asking the voters for new measurements of their data, unless a planned stop is under
     // way. That stop may still need the measurements.
     if !master.has_planned_stop() {
-        voter.sampler.end_survey();
+        state.sampler.end_survey();
     }
 }

@@ -24,8 +24,8 @@ impl Node {
             return;
         }
 
-        let timing = self.voter.timing();
-        self.voter.is_leaving = true;
+        let timing = self.state.timing();
+        self.state.is_leaving = true;
         self.leave_by = Some(now);
 
         match &mut self.role {
@@ -50,8 +50,8 @@ impl Node {
     /// Notifies all peers that this node is leaving. Otherwise they would count it as reachable for
     /// `dead_after` after its exit.
     fn announce_leave(&mut self, now: Moment) {
-        for to in self.voter.peer_names() {
-            self.voter.send_state_to(&to, now);
+        for to in self.state.peer_names() {
+            self.state.send_state_to(&to, now);
         }
     }
 
@@ -59,31 +59,31 @@ impl Node {
     /// any more, and its vote is not needed.
     pub(super) fn check_left(&mut self, now: Moment) {
         let Some(mut leave_by) = self.leave_by else { return };
-        if self.stopping_master(now) == Some(&self.voter.me) {
+        if self.stopping_master(now) == Some(&self.state.me) {
             // This master is still stopping. Keep postponing the deadline, so that the wait for a
             // successor begins only when the stop is complete.
-            leave_by = leave_by.latest(now.after(self.voter.dead_after() / 2));
+            leave_by = leave_by.latest(now.after(self.state.dead_after() / 2));
             self.leave_by = Some(leave_by);
         }
 
         let has_stopped =
-            !matches!(self.role, Role::Master(_)) && self.voter.activity == Activity::Idle;
+            !matches!(self.role, Role::Master(_)) && self.state.activity == Activity::Idle;
 
         // The wait for a successor ends when one appears, when there can be none, or on timeout.
         let is_replaced =
-            self.cluster_view.master.as_ref().is_some_and(|master| master.id != self.voter.me);
-        let is_sole_voter = self.voter.other_voters().next().is_none();
+            self.cluster_view.master.as_ref().is_some_and(|master| master.id != self.state.me);
+        let is_sole_voter = self.state.other_voters().next().is_none();
         let has_waited_enough = is_replaced || is_sole_voter || now.has_surely_reached(leave_by);
 
         // The only voter of a cluster records its clean stop on disk, so that it may vote at once
         // after its next start (R12). `record_clean_stop` begins that write, and returns true once
         // the node need not wait for the disk any longer.
-        let may_record_stop = has_stopped || !self.voter.keeps(Rule::SettledWhenFree);
+        let may_record_stop = has_stopped || !self.state.keeps(Rule::SettledWhenFree);
         let is_disk_ready =
-            !is_sole_voter || (may_record_stop && self.voter.record_clean_stop(now));
+            !is_sole_voter || (may_record_stop && self.state.record_clean_stop(now));
 
-        let is_vote_needed = self.voter.awaited_master(now).is_some();
-        self.voter.effects.left =
+        let is_vote_needed = self.state.awaited_master(now).is_some();
+        self.state.effects.left =
             has_stopped && has_waited_enough && is_disk_ready && !is_vote_needed;
     }
 
@@ -92,12 +92,12 @@ impl Node {
     /// master then releases the term (R169).
     pub fn unrecorded_end(&self, now: Moment) -> Option<Term> {
         let Role::Master(master) = &self.role else { return None };
-        master.awaits_record(&self.voter, now).then(|| master.term())
+        master.awaits_record(&self.state, now).then(|| master.term())
     }
 
     /// Returns the master for which this node delays its own exit, because that master may still
     /// need this node for a majority (R168).
     pub fn awaited_master(&self, now: Moment) -> Option<&NodeId> {
-        self.voter.awaited_master(now)
+        self.state.awaited_master(now)
     }
 }

@@ -1,7 +1,6 @@
 //! Builds the read-only status of a node.
 //!
-//! The parameter `voter` is always this node's own state. A peer's `presence` is the state that the
-//! peer has last reported.
+//! A peer's `presence` is the state that the peer has last reported.
 
 use alloc::vec::Vec;
 
@@ -19,18 +18,18 @@ use crate::state::selection::succession;
 
 /// Returns the status of `node` at `now`.
 pub(crate) fn of(node: &Node, now: Moment) -> Status {
-    let voter = &node.voter;
-    let durable = voter.durable();
+    let state = &node.state;
+    let durable = state.durable();
     let config = &durable.committed.config;
     let master = node.cluster_view.master.as_ref();
-    let acting_until = match voter.activity {
+    let acting_until = match state.activity {
         Activity::Acting { until, .. } if !now.may_have_reached(until) => Some(until),
         Activity::Acting { .. } | Activity::Idle | Activity::Stopping { .. } => None,
     };
 
     Status {
         at: now,
-        node: voter.me.clone(),
+        node: state.me.clone(),
         storage: durable.identity.storage,
         cluster_name: config.name.clone(),
         cluster: durable.identity.cluster,
@@ -39,47 +38,47 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         term: durable.term,
         master: master.map(|master| KnownMaster {
             id: master.id.clone(),
-            address: address_of(voter, &master.id),
+            address: address_of(state, &master.id),
             term: master.term,
             master_source: master.master_source.clone(),
         }),
         since: now.held_since(node.cluster_view.since),
         reason: node.cluster_view.reason.clone(),
-        predecessor: node.cluster_view.predecessor(voter),
+        predecessor: node.cluster_view.predecessor(state),
         changes: node.cluster_view.changes,
         acting_until,
         lease_left: node.lease_left(now),
-        promise: voter.running_promise(now).and_then(|promise| {
+        promise: state.running_promise(now).and_then(|promise| {
             let left = promise.remaining(now)?;
             Some((promise.holder.clone(), left))
         }),
-        quiet_left: voter.quiet_left(now),
-        is_storage_failed: voter.is_storage_failed(),
-        withdrawn: voter.withdrawn.clone(),
-        undo: voter.undo.state,
-        has_fence: voter.undo.has_fence,
-        is_forced: voter.forced_term == Some(durable.term),
+        quiet_left: state.quiet_left(now),
+        is_storage_failed: state.is_storage_failed(),
+        withdrawn: state.withdrawn.clone(),
+        undo: state.undo.state,
+        has_fence: state.undo.has_fence,
+        is_forced: state.forced_term == Some(durable.term),
         stopping_master: node.stopping_master(now).cloned(),
-        fitness: voter.fitness.clone(),
-        has_given_up: voter.has_given_up,
-        has_failed_to_undo: voter.has_failed_to_undo,
-        next_step: master.and_then(|master| voter.next_step_of(&master.id, now)),
-        hold_off_left: voter.hold_off_left(now),
-        failback: master.and_then(|master| voter.failback_by(&master.id, now)),
-        fault: voter.standing_fault(now).cloned(),
-        quorum_have: voter.reachable_voter_count(now),
-        quorum_need: voter.members().majority(),
+        fitness: state.fitness.clone(),
+        has_given_up: state.has_given_up,
+        has_failed_to_undo: state.has_failed_to_undo,
+        next_step: master.and_then(|master| state.next_step_of(&master.id, now)),
+        hold_off_left: state.hold_off_left(now),
+        failback: master.and_then(|master| state.failback_by(&master.id, now)),
+        fault: state.standing_fault(now).cloned(),
+        quorum_have: state.reachable_voter_count(now),
+        quorum_need: state.members().majority(),
         accepted: durable.accepted.position,
         committed: durable.committed.position,
         revision: durable.committed.revision,
-        peers: voter.known_members().iter().map(|member| peer(voter, member, now)).collect(),
+        peers: state.known_members().iter().map(|member| peer(state, member, now)).collect(),
         blockers: blockers(node, now),
-        has_lag_limit: voter.lag_limit().is_some(),
+        has_lag_limit: state.lag_limit().is_some(),
         policy: config.election.policy,
         moves_by_itself: config.moves_by_itself() && durable.accepted.config.moves_by_itself(),
-        suspension: voter.is_suspended().then(|| suspension(node, now)),
-        timing: voter.timing(),
-        promise_asked: (voter.promise_length(), voter.promise_reason()),
+        suspension: state.is_suspended().then(|| suspension(node, now)),
+        timing: state.timing(),
+        promise_asked: (state.promise_length(), state.promise_reason()),
     }
 }
 
@@ -91,49 +90,49 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
 /// - No reachable node reports that it is still stopping. This catches a process that cannot be
 ///   killed, and so has outlived its lease.
 fn suspension(node: &Node, now: Moment) -> Suspension {
-    let voter = &node.voter;
+    let state = &node.state;
     let has_idle_master = match &node.role {
         Role::Master(master) => master.is_settled(),
         // This node is not the master, so check the node that it has promised to support. That node
         // counts as an idle master if it runs no services, and has committed cluster.yaml in its
         // own term.
         Role::Follower(_) | Role::Candidate(_) => {
-            voter.running_promise(now).is_some_and(|promise| {
-                let committed_term = voter.durable().committed.position.term;
+            state.running_promise(now).is_some_and(|promise| {
+                let committed_term = state.durable().committed.position.term;
                 !promise.is_acting && promise.term == committed_term
             })
         }
     };
 
-    let mut reachable = voter.peers.all_heard(now, voter.dead_after());
+    let mut reachable = state.peers.all_heard(now, state.dead_after());
     let have_all_stopped =
-        voter.activity == Activity::Idle && !reachable.any(|(_, peer)| peer.presence.is_stopping);
+        state.activity == Activity::Idle && !reachable.any(|(_, peer)| peer.presence.is_stopping);
     if has_idle_master && have_all_stopped { Suspension::Complete } else { Suspension::Stopping }
 }
 
 /// Returns the most frequently read status fields of `node`. The role is evaluated at `now`, and
 /// the other fields are as of the last step.
 pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
-    let voter = &node.voter;
-    let is_acting = match voter.activity {
+    let state = &node.state;
+    let is_acting = match state.activity {
         Activity::Acting { until, .. } => !now.may_have_reached(until),
         Activity::Idle | Activity::Stopping { .. } => false,
     };
 
     StatusSummary {
         current_role: current_role(node, is_acting),
-        term: voter.durable().term,
+        term: state.durable().term,
         master: node.cluster_view.master.as_ref().map(|master| master.id.clone()),
         has_quorum: node.cluster_view.has_quorum,
-        is_storage_failed: voter.is_storage_failed(),
-        is_healthy: voter.fitness.is_fit(),
+        is_storage_failed: state.is_storage_failed(),
+        is_healthy: state.fitness.is_fit(),
     }
 }
 
 /// Returns the role to show in the status. `is_acting` is whether this node runs the services under
 /// a lease that has not expired. A node that runs them with an expired lease is shown as stopping.
 fn current_role(node: &Node, is_acting: bool) -> CurrentRole {
-    match (&node.role, node.voter.activity) {
+    match (&node.role, node.state.activity) {
         (Role::Master(_), _) if is_acting => CurrentRole::Master,
         (_, Activity::Acting { .. } | Activity::Stopping { .. }) => CurrentRole::Stopping,
         (Role::Master(_), Activity::Idle) => CurrentRole::Winner,
@@ -144,20 +143,20 @@ fn current_role(node: &Node, is_acting: bool) -> CurrentRole {
 
 /// Returns the address of `id` from the committed cluster.yaml, or else from the accepted one.
 /// Returns an empty string if neither lists the node.
-fn address_of(voter: &NodeState, id: &NodeId) -> Label {
-    let committed = voter.durable().committed.config.members.find(id);
-    let member = committed.or_else(|| voter.members().find(id));
+fn address_of(state: &NodeState, id: &NodeId) -> Label {
+    let committed = state.durable().committed.config.members.find(id);
+    let member = committed.or_else(|| state.members().find(id));
     member.map_or_else(|| "".into(), |member| member.address.clone())
 }
 
 /// Returns the status of the peer `member`. Fields that must be current are set only while the peer
 /// is reachable.
-fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
-    let dead_after = voter.dead_after();
-    let last_known = voter.peers.get(&member.id);
-    let reachable = voter.peers.heard(&member.id, now, dead_after);
+fn peer(state: &NodeState, member: &Member, now: Moment) -> PeerStatus {
+    let dead_after = state.dead_after();
+    let last_known = state.peers.get(&member.id);
+    let reachable = state.peers.heard(&member.id, now, dead_after);
     let presence = last_known.map(|peer| &peer.presence);
-    let is_voter = voter.is_voter_with_disk(&voter.me, voter.durable().identity.storage);
+    let is_voter = state.is_voter_with_disk(&state.me, state.durable().identity.storage);
 
     PeerStatus {
         id: member.id.clone(),
@@ -179,7 +178,7 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         undo: reachable.and_then(|peer| peer.presence.undo).map(|report| report.state),
         last_undo: presence.map(last_undo),
         is_defunct: reachable.is_some_and(|peer| peer.presence.is_defunct),
-        release: voter.releases.get(&member.id).copied(),
+        release: state.releases.get(&member.id).copied(),
         is_healthy: reachable.map(|peer| peer.presence.is_healthy),
         freshness: reachable.and_then(|peer| peer.presence.freshness),
         hold_off_left: reachable.and_then(|peer| peer.hold_off_left(now)),
@@ -203,24 +202,24 @@ fn last_undo(presence: &PeerState) -> UndoState {
 /// The result also includes broken links that would prevent an election if this node failed,
 /// because operators check the status before they stop a node.
 fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
-    let voter = &node.voter;
+    let state = &node.state;
     let mut blockers = Vec::new();
-    if voter.withdrawn.is_some() {
+    if state.withdrawn.is_some() {
         blockers.push(FailoverBlocker::Withdrawn);
-    } else if voter.is_storage_failed() {
+    } else if state.is_storage_failed() {
         blockers.push(FailoverBlocker::StorageFailed);
     }
 
     // Count the reachable voters that would remain without the master.
     let master = node.cluster_view.master.as_ref().map(|master| &master.id);
-    let reachable_peer = |id: &NodeId| voter.peers.heard(id, now, voter.dead_after());
-    let others: Vec<&Member> = voter
+    let reachable_peer = |id: &NodeId| state.peers.heard(id, now, state.dead_after());
+    let others: Vec<&Member> = state
         .other_voters()
         .filter(|it| Some(&it.id) != master && reachable_peer(&it.id).is_some())
         .collect();
-    let own_member = if master == Some(&voter.me) { None } else { voter.own_vote() };
+    let own_member = if master == Some(&state.me) { None } else { state.own_vote() };
     let remaining = others.len() + usize::from(own_member.is_some());
-    let need = voter.members().majority();
+    let need = state.members().majority();
     if remaining < need {
         blockers.push(FailoverBlocker::TooFewVoters { remaining, need });
     }
@@ -232,21 +231,21 @@ fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
             blockers.push(FailoverBlocker::NotVoteReady(member.id.clone()));
         }
     }
-    if own_member.is_some() && !voter.is_vote_ready(now) && !voter.is_storage_failed() {
-        blockers.push(FailoverBlocker::NotVoteReady(voter.me.clone()));
+    if own_member.is_some() && !state.is_vote_ready(now) && !state.is_storage_failed() {
+        blockers.push(FailoverBlocker::NotVoteReady(state.me.clone()));
     }
 
     // Check that some remaining voter could lead, and that enough voters can reach each other.
     blockers.extend(succession::blocker(
-        voter,
+        state,
         others.iter().copied().chain(own_member),
         master,
         now,
     ));
     if let Some(master) = master {
-        blockers.extend(connectivity_blocker(voter, master, now));
+        blockers.extend(connectivity_blocker(state, master, now));
         if let Some(own_member) = own_member {
-            blockers.extend(connectivity_blocker(voter, &own_member.id, now));
+            blockers.extend(connectivity_blocker(state, &own_member.id, now));
         }
     }
 
@@ -255,16 +254,16 @@ fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
 
 /// Checks whether network problems would prevent an election if the node `lost` failed. Returns a
 /// blocker if a majority of the voters would remain, but too few of them can reach each other.
-fn connectivity_blocker(voter: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocker> {
+fn connectivity_blocker(state: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocker> {
     let mut remaining = Vec::new();
-    for member in voter.members().voters().filter(|member| member.id != *lost) {
-        let is_me = voter.own_vote().is_some_and(|own| own.id == member.id);
-        if is_me || voter.heard(member, now).is_some() {
+    for member in state.members().voters().filter(|member| member.id != *lost) {
+        let is_me = state.own_vote().is_some_and(|own| own.id == member.id);
+        if is_me || state.heard(member, now).is_some() {
             remaining.push(member);
         }
     }
 
-    let need = voter.members().majority();
+    let need = state.members().majority();
     if remaining.len() < need {
         return None;
     }
@@ -273,7 +272,7 @@ fn connectivity_blocker(voter: &NodeState, lost: &NodeId, now: Moment) -> Option
     let count_links = |candidate: &Member| {
         remaining
             .iter()
-            .filter(|other| failing_direction(voter, candidate, other, now).is_none())
+            .filter(|other| failing_direction(state, candidate, other, now).is_none())
             .count()
     };
     let candidates = remaining.iter().copied().filter(|member| member.may_lead());
@@ -284,14 +283,14 @@ fn connectivity_blocker(voter: &NodeState, lost: &NodeId, now: Moment) -> Option
 
     // Report the first broken link between the best-connected candidate and another remaining
     // voter.
-    let unheard = remaining.iter().find_map(|other| failing_direction(voter, best, other, now))?;
+    let unheard = remaining.iter().find_map(|other| failing_direction(state, best, other, now))?;
     Some(FailoverBlocker::Apart { without: lost.clone(), unheard })
 }
 
 /// Returns a direction in which messages between the two voters do not arrive, or `None` if both
 /// directions work.
 fn failing_direction(
-    voter: &NodeState,
+    state: &NodeState,
     one: &Member,
     other: &Member,
     now: Moment,
@@ -300,10 +299,10 @@ fn failing_direction(
         return None;
     }
 
-    if !hears(voter, one, other, now) {
+    if !hears(state, one, other, now) {
         return Some(Unheard { speaker: other.id.clone(), listener: one.id.clone() });
     }
-    if !hears(voter, other, one, now) {
+    if !hears(state, other, one, now) {
         return Some(Unheard { speaker: one.id.clone(), listener: other.id.clone() });
     }
     None
@@ -314,11 +313,11 @@ fn failing_direction(
 ///
 /// The answer comes from the listener's last report. If there is no report, or if `listener` is
 /// this node, this node's own view of `speaker` is used.
-fn hears(voter: &NodeState, listener: &Member, speaker: &Member, now: Moment) -> bool {
-    if listener.id != voter.me
-        && let Some(peer) = voter.peers.get(&listener.id)
+fn hears(state: &NodeState, listener: &Member, speaker: &Member, now: Moment) -> bool {
+    if listener.id != state.me
+        && let Some(peer) = state.peers.get(&listener.id)
     {
         return peer.presence.hears.contains(&speaker.id);
     }
-    voter.can_rely_on(speaker, now)
+    state.can_rely_on(speaker, now)
 }

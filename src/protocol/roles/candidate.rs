@@ -6,8 +6,7 @@
 //! A voter refuses its vote while it is bound by a *promise*: by acknowledging a heartbeat, it has
 //! agreed not to elect another master for a given time.
 //!
-//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
-//! tests. Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -17,9 +16,7 @@ use core::time::Duration;
 use crate::data::durable::Durable;
 use crate::data::effects::{Alarm, Event};
 use crate::data::membership::Member;
-use crate::data::message::{
-    HeartbeatReply, Message, Released, VoteRefusal, VoteReply, VoteRequest,
-};
+use crate::data::message::{Message, Released, VoteRefusal, VoteReply, VoteRequest, VoterDecision};
 use crate::data::quorum::{self, VoteResult, VoteTally};
 use crate::data::types::{Moment, NodeId, Nonce, Position, Term};
 use crate::mutant::Rule;
@@ -90,40 +87,40 @@ impl Candidate {
     /// Begins a candidacy. The successor in a handover passes the old master's `release`, and skips
     /// the pre-vote (R37). Returns `None` if this node may not run for election now (R11).
     pub(crate) fn begin(
-        voter: &mut NodeState,
+        state: &mut NodeState,
         release: Option<Released>,
         failed_elections: u32,
         now: Moment,
     ) -> Option<Self> {
         // The node applies the same checks to itself as to any other candidate. For example, it
         // must not be bound by a promise, or still be stopping its programs (R11).
-        if voter.keeps(Rule::OwnPromiseBinds) {
-            let mut vote_context = voter.vote_context(now, None);
+        if state.keeps(Rule::OwnPromiseBinds) {
+            let mut vote_context = state.vote_context(now, None);
             vote_context.is_stopping =
-                vote_context.is_stopping && voter.keeps(Rule::OwnChildrenBind);
-            vote_context.may_stand(&voter.me).ok()?;
+                vote_context.is_stopping && state.keeps(Rule::OwnChildrenBind);
+            vote_context.may_stand(&state.me).ok()?;
         }
 
-        let highest_term = if voter.keeps(Rule::TermAboveNamed) {
-            voter.durable().highest_term()
+        let highest_term = if state.keeps(Rule::TermAboveNamed) {
+            state.durable().highest_term()
         } else {
-            voter.term()
+            state.term()
         };
         let term = highest_term.next()?;
 
         // Measure how long it took to detect the loss of the master, for the election report.
-        let last_promise = voter.promise.as_ref().filter(|promise| promise.holder != voter.me);
+        let last_promise = state.promise.as_ref().filter(|promise| promise.holder != state.me);
         let detect = last_promise.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
-        let nonce = voter.nonce();
-        let deadline = now.after(voter.timing().round_limit());
-        let is_caretaker = release.is_none() && voter.would_be_caretaker(now);
+        let nonce = state.nonce();
+        let deadline = now.after(state.timing().round_limit());
+        let is_caretaker = release.is_none() && state.would_be_caretaker(now);
 
         let mut candidate = Self {
             is_caretaker,
             stage: CampaignPhase::Asking,
             term,
             nonce,
-            position: voter.durable().accepted.position,
+            position: state.durable().accepted.position,
             tally: VoteTally::default(),
             rivals: BTreeMap::new(),
             refusals: BTreeMap::new(),
@@ -133,17 +130,17 @@ impl Candidate {
             deadline,
             detect,
         };
-        voter.event(Event::Standing { term });
+        state.event(Event::Standing { term });
 
         // The successor in a handover normally skips the pre-vote. It does not if cluster.yaml
         // demands a large jump in the term, because voters that run the first version of quorate
         // refuse such a jump. A pre-vote reveals that refusal before this node has entered the new
         // term.
-        let may_skip_pre_vote = candidate.release.is_some() && !voter.term().is_jump_to(term);
-        if may_skip_pre_vote || !voter.keeps(Rule::PreVote) {
-            candidate.record_own_vote(voter, now);
+        let may_skip_pre_vote = candidate.release.is_some() && !state.term().is_jump_to(term);
+        if may_skip_pre_vote || !state.keeps(Rule::PreVote) {
+            candidate.record_own_vote(state, now);
         } else {
-            candidate.request_pre_votes(voter);
+            candidate.request_pre_votes(state);
         }
 
         Some(candidate)
@@ -153,16 +150,16 @@ impl Candidate {
         self.failed_elections
     }
 
-    fn request_pre_votes(&mut self, voter: &mut NodeState) {
-        self.tally.grant(voter.me.clone());
-        let vote_request = self.vote_request(voter);
-        for to in voter.other_voter_names() {
-            voter.send(&to, Message::PreVote(vote_request.clone()));
+    fn request_pre_votes(&mut self, state: &mut NodeState) {
+        self.tally.grant(state.me.clone());
+        let vote_request = self.vote_request(state);
+        for to in state.other_voter_names() {
+            state.send(&to, Message::PreVote(vote_request.clone()));
         }
     }
 
-    fn vote_request(&self, voter: &NodeState) -> VoteRequest {
-        let Durable { accepted, identity, .. } = voter.durable();
+    fn vote_request(&self, state: &NodeState) -> VoteRequest {
+        let Durable { accepted, identity, .. } = state.durable();
         VoteRequest {
             term: self.term,
             position: accepted.position,
@@ -170,76 +167,76 @@ impl Candidate {
             storage: identity.storage,
             nonce: self.nonce,
             release: self.release.clone(),
-            freshness: voter.freshness(),
+            freshness: state.freshness(),
             // `is_forced` tells the voters not to compare the candidate's data with their own. It
             // is set if an operator has forced the transfer, or if this node runs only as a
             // caretaker, which starts no services.
             is_forced: self.is_caretaker
-                || (voter.is_forced && voter.is_asked_to_stand(self.began)),
+                || (state.is_forced && state.is_asked_to_stand(self.began)),
         }
     }
 
     /// Enters the new term, votes for this node, and begins to write both to disk.
-    fn record_own_vote(&mut self, voter: &mut NodeState, now: Moment) {
-        let me = voter.me.clone();
+    fn record_own_vote(&mut self, state: &mut NodeState, now: Moment) {
+        let me = state.me.clone();
         // If this node wins, it will hold leases of up to `dead_after`. Store that length on disk,
         // so that after a restart the node stays out of elections until its old lease has expired
         // (R12). An uncommitted cluster.yaml may be committed at any time, so use its `dead_after`
         // if that is longer.
-        let accepted_dead_after = voter.durable().accepted.config.timing.dead_after();
-        voter.disk_state.note_lease_asked(voter.dead_after().max(accepted_dead_after));
+        let accepted_dead_after = state.durable().accepted.config.timing.dead_after();
+        state.disk_state.note_lease_asked(state.dead_after().max(accepted_dead_after));
 
-        voter.disk_state.enter_term(self.term, Some(&me));
-        self.stage = CampaignPhase::Recording { sequence: voter.durable().sequence };
-        self.deadline = now.after(voter.timing().dead_after());
+        state.disk_state.enter_term(self.term, Some(&me));
+        self.stage = CampaignPhase::Recording { sequence: state.durable().sequence };
+        self.deadline = now.after(state.timing().dead_after());
     }
 
     /// Begins the real vote, with a new nonce and an empty tally.
-    fn request_votes(&mut self, voter: &mut NodeState, now: Moment) {
+    fn request_votes(&mut self, state: &mut NodeState, now: Moment) {
         self.stage = CampaignPhase::Polling;
-        self.nonce = voter.nonce();
+        self.nonce = state.nonce();
         self.tally = VoteTally::default();
         self.refusals.clear();
-        self.deadline = now.after(voter.timing().vote_limit()).after(voter.vote_delay());
+        self.deadline = now.after(state.timing().vote_limit()).after(state.vote_delay());
 
-        self.tally.grant(voter.me.clone());
-        let vote_request = self.vote_request(voter);
-        for to in voter.other_voter_names() {
-            voter.send(&to, Message::Vote(vote_request.clone()));
+        self.tally.grant(state.me.clone());
+        let vote_request = self.vote_request(state);
+        for to in state.other_voter_names() {
+            state.send(&to, Message::Vote(vote_request.clone()));
         }
     }
 
     /// Advances the candidacy as far as the completed disk writes, the replies and the time allow.
-    pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
+    pub(crate) fn advance(&mut self, state: &mut NodeState, now: Moment) -> Transition {
         // Give up if this node cannot store its vote, if it is shutting down, if too many other
         // voters are shutting down, or if its cluster.yaml has changed.
-        let is_shutdown_underway = voter.is_leaving || voter.is_losing_majority(now);
-        if !voter.is_storage_writable() || is_shutdown_underway || !self.is_still_valid(voter) {
+        let is_shutdown_underway = state.is_leaving || state.is_losing_majority(now);
+        if !state.is_storage_writable() || is_shutdown_underway || !self.is_still_valid(state) {
             return Transition::Follow(StandDelay::from(now));
         }
 
         if let CampaignPhase::Recording { sequence } = self.stage
-            && voter.disk_state.is_recorded(sequence)
+            && state.disk_state.is_recorded(sequence)
         {
-            self.request_votes(voter, now);
+            self.request_votes(state, now);
         }
 
-        match (self.stage, self.outcome(voter, now)) {
+        match (self.stage, self.outcome(state, now)) {
             (CampaignPhase::Asking, VoteResult::Won) => {
-                self.record_own_vote(voter, now);
-                if voter.disk_state.is_recorded(voter.durable().sequence) {
-                    return self.advance(voter, now);
+                self.record_own_vote(state, now);
+                if state.disk_state.is_recorded(state.durable().sequence) {
+                    return self.advance(state, now);
                 }
                 Transition::Stay
             }
-            (CampaignPhase::Polling, VoteResult::Won) => self.won(voter, now),
+            (CampaignPhase::Polling, VoteResult::Won) => self.won(state, now),
             (CampaignPhase::Asking | CampaignPhase::Polling, VoteResult::Lost) => {
-                self.lost(voter, now)
+                self.lost(state, now)
             }
             // The round is still open, or this node's own vote is still being written.
             (_, VoteResult::Pending | VoteResult::Lost | VoteResult::Won) => {
-                if now.has_surely_reached(self.deadline) || self.cannot_win(voter, now) {
-                    self.lost(voter, now)
+                if now.has_surely_reached(self.deadline) || self.cannot_win(state, now) {
+                    self.lost(state, now)
                 } else {
                     Transition::Stay
                 }
@@ -255,23 +252,23 @@ impl Candidate {
     /// - The old master that has gone silent, once any voter has refused. The old master needs its
     ///   own rule, because it counts as reachable for `dead_after` after its last message, and the
     ///   election can begin before that.
-    fn cannot_win(&self, voter: &NodeState, now: Moment) -> bool {
+    fn cannot_win(&self, state: &NodeState, now: Moment) -> bool {
         let awaits_replies = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
-        let has_refusal = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
-        let lost_master = if has_refusal { voter.lost_master(now) } else { None };
+        let has_refusal = !self.refusals.is_empty() && state.keeps(Rule::LostElectionEnds);
+        let lost_master = if has_refusal { state.lost_master(now) } else { None };
 
         let expected_replies =
-            self.awaited(voter, now).filter(|member| Some(&member.id) != lost_master).count();
-        awaits_replies && self.tally.grants() + expected_replies < voter.members().majority()
+            self.awaited(state, now).filter(|member| Some(&member.id) != lost_master).count();
+        awaits_replies && self.tally.grants() + expected_replies < state.members().majority()
     }
 
     /// Returns the reachable voters that have not replied yet.
     fn awaited<'a>(
         &'a self,
-        voter: &'a NodeState,
+        state: &'a NodeState,
         now: Moment,
     ) -> impl Iterator<Item = &'a Member> {
-        let others = voter.other_voters().filter(move |it| voter.heard(it, now).is_some());
+        let others = state.other_voters().filter(move |it| state.heard(it, now).is_some());
         others.filter(|member| !self.tally.has_answer_of(&member.id))
     }
 
@@ -285,14 +282,14 @@ impl Candidate {
     ///   such files.
     /// - The candidate needs so many votes from the voters of each such file that the remaining
     ///   ones cannot form a majority.
-    fn outcome(&self, voter: &NodeState, now: Moment) -> VoteResult {
-        let outcome = self.tally.outcome(voter.members().voters().count());
+    fn outcome(&self, state: &NodeState, now: Moment) -> VoteResult {
+        let outcome = self.tally.outcome(state.members().voters().count());
         if outcome != VoteResult::Won || !self.is_first_election() {
             return outcome;
         }
 
         let is_round_complete =
-            now.has_surely_reached(self.deadline) || self.awaited(voter, now).next().is_none();
+            now.has_surely_reached(self.deadline) || self.awaited(state, now).next().is_none();
         if !self.excludes_rivals() {
             return if is_round_complete { VoteResult::Lost } else { VoteResult::Pending };
         }
@@ -325,21 +322,21 @@ impl Candidate {
     ///
     /// A candidacy is tied to one version, because its requests name that version, and only that
     /// version's voters are counted (R13, R15).
-    fn is_still_valid(&self, voter: &NodeState) -> bool {
-        let is_same = voter.durable().accepted.position == self.position && voter.may_lead();
-        is_same || !voter.keeps(Rule::CandidacyOfOneDocument)
+    fn is_still_valid(&self, state: &NodeState) -> bool {
+        let is_same = state.durable().accepted.position == self.position && state.may_lead();
+        is_same || !state.keeps(Rule::CandidacyOfOneDocument)
     }
 
-    fn won(&self, voter: &mut NodeState, now: Moment) -> Transition {
+    fn won(&self, state: &mut NodeState, now: Moment) -> Transition {
         let term = self.term;
         // If the election depends on how up to date the nodes' data is, report each node's data
         // position. Skip this after a handover, because the old master has already compared and
         // reported the positions.
-        if self.release.is_none() && voter.elects_by_data() {
-            voter.report_positions(term, now);
+        if self.release.is_none() && state.elects_by_data() {
+            state.report_positions(term, now);
         }
 
-        voter.event(Event::Won { term });
+        state.event(Event::Won { term });
         let vote = now.held_since(self.began);
         Transition::Lead(ElectionWin {
             term,
@@ -352,26 +349,26 @@ impl Candidate {
 
     /// Ends a failed attempt. The node becomes a follower, and tries again after a random backoff
     /// or when enough promises have expired.
-    fn lost(&self, voter: &mut NodeState, now: Moment) -> Transition {
+    fn lost(&self, state: &mut NodeState, now: Moment) -> Transition {
         let refusals =
             self.refusals.iter().map(|(id, (why, _))| (id.clone(), why.clone())).collect();
-        let mut silent = voter.other_voter_names();
+        let mut silent = state.other_voter_names();
         silent.retain(|id| !self.refusals.contains_key(id));
-        voter.event(Event::ElectionFailed { term: self.term, refusals, silent });
+        state.event(Event::ElectionFailed { term: self.term, refusals, silent });
 
         // Choose the time of the next attempt:
         // - If voters refused because they had promised to support another node, try again when
         //   those promises expire. Wait at most `dead_after`, because other voters may be available
         //   by then.
         // - Otherwise another candidate has probably split the vote, so increase the backoff.
-        let latest_retry = now.after(voter.dead_after());
+        let latest_retry = now.after(state.dead_after());
         let mut failed_elections = self.failed_elections;
-        let floor = match self.promises_end(voter) {
+        let floor = match self.promises_end(state) {
             Some(end) if latest_retry.has_surely_reached(end) => end.latest(now),
             Some(_) => latest_retry,
             None => {
                 failed_elections = failed_elections.saturating_add(1);
-                now.after(self.backoff(voter))
+                now.after(self.backoff(state))
             }
         };
 
@@ -379,22 +376,22 @@ impl Candidate {
     }
 
     /// Returns a random delay whose upper limit doubles with each failed election (R67).
-    fn backoff(&self, voter: &mut NodeState) -> Duration {
+    fn backoff(&self, state: &mut NodeState) -> Duration {
         let doublings = self.failed_elections.min(BACKOFF_DOUBLINGS_MAX);
-        let limit = voter.timing().stagger().saturating_mul(1 << doublings);
-        voter.rng.span_below(limit)
+        let limit = state.timing().stagger().saturating_mul(1 << doublings);
+        state.rng.span_below(limit)
     }
 
     /// Returns the earliest time at which a new attempt could get a majority. Voters refuse their
     /// vote while they are bound by a promise to another node, so this is when enough of those
     /// promises have expired. Returns `None` if the election did not fail because of promises.
-    fn promises_end(&self, voter: &NodeState) -> Option<Moment> {
+    fn promises_end(&self, state: &NodeState) -> Option<Moment> {
         // Compute how many votes the next attempt would still lack. It can count on the votes that
         // were granted, and on those whose refusal was only transient.
-        let lasting = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, voter));
+        let lasting = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, state));
         let transient = self.refusals.len() - lasting.clone().count();
         let available = self.tally.grants() + transient;
-        let missing = voter.members().majority().saturating_sub(available);
+        let missing = state.members().majority().saturating_sub(available);
         if missing == 0 {
             return None;
         }
@@ -428,13 +425,13 @@ impl Candidate {
     /// Handles the reply to a pre-vote.
     pub(crate) fn on_pre_vote_reply(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         vote_reply: &VoteReply,
         now: Moment,
     ) -> Transition {
         if self.stage == CampaignPhase::Asking {
-            self.count_reply(voter, from, vote_reply, now)
+            self.count_reply(state, from, vote_reply, now)
         } else {
             Transition::Stay
         }
@@ -443,13 +440,13 @@ impl Candidate {
     /// Handles the reply to a vote request.
     pub(crate) fn on_vote_reply(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         vote_reply: &VoteReply,
         now: Moment,
     ) -> Transition {
         if self.stage == CampaignPhase::Polling {
-            self.count_reply(voter, from, vote_reply, now)
+            self.count_reply(state, from, vote_reply, now)
         } else {
             Transition::Stay
         }
@@ -459,14 +456,14 @@ impl Candidate {
     /// storage id that cluster.yaml lists (R15).
     fn count_reply(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         vote_reply: &VoteReply,
         now: Moment,
     ) -> Transition {
         let is_answer = vote_reply.nonce == self.nonce && vote_reply.candidacy == self.term;
-        let is_current = is_answer || !voter.keeps(Rule::AnswerToQuestion);
-        if !is_current || !voter.is_voter_with_disk(from, vote_reply.storage) {
+        let is_current = is_answer || !state.keeps(Rule::AnswerToQuestion);
+        if !is_current || !state.is_voter_with_disk(from, vote_reply.storage) {
             return Transition::Stay;
         }
 
@@ -476,17 +473,17 @@ impl Candidate {
             if self.is_first_election() {
                 self.rivals.insert(from.clone(), Arc::clone(rivals));
             }
-            voter.alarm(Alarm::PositionConflict { peer: from.clone(), at: self.position }, now);
+            state.alarm(Alarm::PositionConflict { peer: from.clone(), at: self.position }, now);
         }
 
         match &vote_reply.verdict {
-            HeartbeatReply::Granted => self.tally.grant(from.clone()),
-            HeartbeatReply::Refused(refusal) => {
+            VoterDecision::Granted => self.tally.grant(from.clone()),
+            VoterDecision::Refused(refusal) => {
                 self.tally.refuse(from.clone());
                 self.refusals.insert(from.clone(), (refusal.clone(), now));
-                voter.fetch_if_behind(from, vote_reply.position, now);
-                if vote_reply.term > voter.term() {
-                    return self.on_later_term(voter, from, vote_reply.term, now);
+                state.fetch_if_behind(from, vote_reply.position, now);
+                if vote_reply.term > state.term() {
+                    return self.on_later_term(state, from, vote_reply.term, now);
                 }
             }
         }
@@ -496,29 +493,29 @@ impl Candidate {
             // a newer cluster.yaml. The cluster has thus had a master already, so give up the
             // candidacy. The peer's file takes precedence, even if this node was initialized from a
             // different one.
-            return self.lost(voter, now);
+            return self.lost(state, now);
         }
 
-        self.advance(voter, now)
+        self.advance(state, now)
     }
 
     /// Handles a refusal from a voter that is in a later term. The node adopts that term, and tries
     /// again after the normal delay (R7).
     fn on_later_term(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         term: Term,
         now: Moment,
     ) -> Transition {
         // Ignore a term that is implausibly far ahead.
-        if voter.durable().highest_term().is_jump_to(term) {
-            voter.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
+        if state.durable().highest_term().is_jump_to(term) {
+            state.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
             return Transition::Stay;
         }
 
-        voter.disk_state.adopt_term(term);
-        let pause = voter.rng.span_below(voter.timing().round_limit());
+        state.disk_state.adopt_term(term);
+        let pause = state.rng.span_below(state.timing().round_limit());
         let floor = now.after(pause);
         Transition::Follow(StandDelay {
             floor,
@@ -539,11 +536,11 @@ impl Candidate {
 ///   term. The voter just had not learned of that yet.
 /// - `AlreadyVoted`: the voter has voted for another candidate in this term.
 /// - `PositionBehind`: this node's cluster.yaml is outdated, and a newer one is being fetched.
-fn is_transient(refusal: &VoteRefusal, voter: &NodeState) -> bool {
+fn is_transient(refusal: &VoteRefusal, state: &NodeState) -> bool {
     let is_short_lived = if let VoteRefusal::Promised { to, .. } = refusal {
-        voter.has_released(to, voter.term())
+        state.has_released(to, state.term())
     } else {
         matches!(refusal, VoteRefusal::AlreadyVoted { .. } | VoteRefusal::PositionBehind { .. })
     };
-    is_short_lived && voter.keeps(Rule::CollisionRetries)
+    is_short_lived && state.keeps(Rule::CollisionRetries)
 }

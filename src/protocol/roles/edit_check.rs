@@ -40,25 +40,25 @@ pub(crate) struct MasterContext<'a> {
 /// edit is based.
 pub(crate) fn validate(
     master_context: &MasterContext<'_>,
-    voter: &NodeState,
+    state: &NodeState,
     editor: &NodeId,
     revision: u64,
     edited: &Document,
     now: Moment,
 ) -> Result<Document, Rejection> {
-    let old = &voter.durable().accepted;
-    if !voter.is_storage_writable() {
+    let old = &state.durable().accepted;
+    if !state.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
 
     // A master accepts edits while it runs the services. It also accepts them while it is idle
     // because all services are stopped for maintenance (R77).
     let is_in_office =
-        voter.activity.is_acting() || (voter.activity == Activity::Idle && voter.is_suspended());
+        state.activity.is_acting() || (state.activity == Activity::Idle && state.is_suspended());
     let is_ready = is_in_office && master_context.is_settled;
     // `skips_checks` is always `false` in production. Only a mutation test disables this rule, to
     // let a master accept an edit before it is ready.
-    let skips_checks = !is_ready && !voter.keeps(Rule::EditAfterOwnCommit);
+    let skips_checks = !is_ready && !state.keeps(Rule::EditAfterOwnCommit);
 
     if (!is_in_office && !skips_checks) || master_context.is_ending {
         return Err(Rejection::NotMaster { master: None });
@@ -73,7 +73,7 @@ pub(crate) fn validate(
     // Besides the new text of cluster.yaml, an edit carries a copy of the attachment (the data that
     // is replicated along with the text). An outdated copy would revert the attachment. Reject the
     // edit in that case, so that the editing node retries with a current copy (R78).
-    if edited.attached() != old.attached() && voter.keeps(Rule::EditKeepsAttachment) {
+    if edited.attached() != old.attached() && state.keeps(Rule::EditKeepsAttachment) {
         return Err(Rejection::EditPending);
     }
 
@@ -87,7 +87,7 @@ pub(crate) fn validate(
         return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
     }
     if !skips_checks {
-        membership_change::check(voter, master_context.replication, editor, &after.members, now)
+        membership_change::check(state, master_context.replication, editor, &after.members, now)
             .map_err(Rejection::Members)?;
     }
 
@@ -139,17 +139,17 @@ impl ClusterConfig {
 /// The master must have no pending edit. Members and timing do not change, so the lease needs no
 /// check.
 pub(crate) fn validate_attachment(
-    voter: &NodeState,
+    state: &NodeState,
     changed: Document,
 ) -> Result<Document, Rejection> {
-    let old = &voter.durable().accepted;
-    if !voter.is_storage_writable() {
+    let old = &state.durable().accepted;
+    if !state.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
     // `changed` is meant to update only the attached data, but it also carries a copy of the text
     // of cluster.yaml. If the text has been edited since that copy was made, reject the update,
     // because it would revert the edit.
-    if changed.position != old.position && voter.keeps(Rule::AttachmentKeepsEdit) {
+    if changed.position != old.position && state.keeps(Rule::AttachmentKeepsEdit) {
         return Err(Rejection::EditPending);
     }
 

@@ -50,9 +50,9 @@ impl EditTracker {
     }
 
     /// Sends `outcome` to the requester of the pending edit. Returns whether an edit was pending.
-    pub(crate) fn close(&mut self, voter: &mut NodeState, outcome: EditOutcome) -> bool {
+    pub(crate) fn close(&mut self, state: &mut NodeState, outcome: EditOutcome) -> bool {
         let Some(asker) = self.pending.take() else { return false };
-        self.decide(voter, asker, outcome);
+        self.decide(state, asker, outcome);
         true
     }
 
@@ -60,11 +60,11 @@ impl EditTracker {
     /// the edit, because the peer's message may arrive again.
     pub(crate) fn decide(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         asker: EditOrigin,
         outcome: EditOutcome,
     ) {
-        reply(voter, &asker, outcome.clone());
+        reply(state, &asker, outcome.clone());
 
         if let EditOrigin::Peer(..) = asker {
             self.decided.truncate(DECIDED_MAX - 1);
@@ -74,14 +74,14 @@ impl EditTracker {
 }
 
 /// Sends the outcome of an edit to the local client or the peer that requested it.
-pub(crate) fn reply(voter: &mut NodeState, asker: &EditOrigin, outcome: EditOutcome) {
+pub(crate) fn reply(state: &mut NodeState, asker: &EditOrigin, outcome: EditOutcome) {
     match asker {
         EditOrigin::Client(request) => {
-            voter.effects.answers.push((*request, ClientReply::Edited(outcome)));
+            state.effects.answers.push((*request, ClientReply::Edited(outcome)));
         }
         EditOrigin::Peer(id, nonce) => {
             let reply = EditReply { nonce: *nonce, outcome };
-            voter.send(id, Message::EditReply(reply));
+            state.send(id, Message::EditReply(reply));
         }
     }
 }

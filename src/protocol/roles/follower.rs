@@ -18,14 +18,14 @@
 //! `decide_to_stand`.
 //!
 //! To *stand* means to run for election. A *caretaker* is an election winner that holds the lease
-//! only for monitoring, while the last master (the *incumbent*) is away. The parameter `voter` is
-//! always this node's own state. `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+//! only for monitoring, while the last master (the *incumbent*) is away. `keeps(rule)` is a switch
+//! for mutation tests. Read it as `true`.
 
 use core::time::Duration;
 
 use crate::data::effects::Alarm;
 use crate::data::message::{
-    Handover, Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal,
+    Handover, Heartbeat, HeartbeatAck, Message, VoteRefusal, VoterDecision,
 };
 use crate::data::types::{Moment, NodeId, Term};
 use crate::mutant::Rule;
@@ -90,9 +90,9 @@ struct CandidacyTurn {
 }
 
 impl Follower {
-    pub(crate) fn new(voter: &mut NodeState, stand_delay: StandDelay) -> Self {
-        let limit = voter.timing().stagger();
-        let jitter = voter.rng.span_below(limit);
+    pub(crate) fn new(state: &mut NodeState, stand_delay: StandDelay) -> Self {
+        let limit = state.timing().stagger();
+        let jitter = state.rng.span_below(limit);
         Self { stand_delay, jitter, quorum_since: None, sample_wait: SampleWait::None }
     }
 
@@ -119,23 +119,23 @@ impl Follower {
     /// Returns whether this node should run for election now (R13, R67). Also starts and ends the
     /// waits that precede a candidacy, and may request a measurement of how up to date this node's
     /// data is.
-    pub(crate) fn decide_to_stand(&mut self, voter: &mut NodeState, now: Moment) -> bool {
+    pub(crate) fn decide_to_stand(&mut self, state: &mut NodeState, now: Moment) -> bool {
         // An election is pointless without a reachable majority. The delays before this node runs
         // for election start only when a majority is reachable again.
-        if !voter.can_rely_on_majority(now) {
+        if !state.can_rely_on_majority(now) {
             self.quorum_since = None;
             return false;
         }
         self.quorum_since.get_or_insert(now);
 
-        let blocked_until = self.blocked_until(voter, now);
-        if !self.may_stand(voter, now) || !now.has_surely_reached(blocked_until) {
+        let blocked_until = self.blocked_until(state, now);
+        if !self.may_stand(state, now) || !now.has_surely_reached(blocked_until) {
             return false;
         }
 
         // If the election depends on how up to date the nodes' data is, wait until that has been
         // measured again (R96).
-        if !voter.collect_samples_to_stand(blocked_until, now) {
+        if !state.collect_samples_to_stand(blocked_until, now) {
             self.sample_wait = SampleWait::Running;
             return false;
         }
@@ -145,40 +145,40 @@ impl Follower {
 
         // Do not run for election while this node's data is too far behind that of the last master
         // (`is_barred`, R98).
-        !voter.is_barred(now) && now.has_surely_reached(self.stand_time(voter, now))
+        !state.is_barred(now) && now.has_surely_reached(self.stand_time(state, now))
     }
 
     /// Returns whether this node meets the conditions for a candidacy, apart from the delays.
-    fn may_stand(&self, voter: &NodeState, now: Moment) -> bool {
-        let has_reason_to_stand = voter.may_stand_unasked()
-            || voter.is_asked_to_stand(now)
-            || voter.would_be_caretaker(now);
-        let has_stopped = voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind);
+    fn may_stand(&self, state: &NodeState, now: Moment) -> bool {
+        let has_reason_to_stand = state.may_stand_unasked()
+            || state.is_asked_to_stand(now)
+            || state.would_be_caretaker(now);
+        let has_stopped = state.activity == Activity::Idle || !state.keeps(Rule::OwnChildrenBind);
 
-        voter.may_lead()
+        state.may_lead()
             && has_reason_to_stand
             && has_stopped
-            && voter.is_storage_writable()
-            && !voter.is_leaving
-            && !voter.is_losing_majority(now)
-            && !voter.sampler.has_deferred_votes()
+            && state.is_storage_writable()
+            && !state.is_leaving
+            && !state.is_losing_majority(now)
+            && !state.sampler.has_deferred_votes()
     }
 
     /// Returns the earliest time at which this node may run for election. By then its promise, the
     /// quiet period after its start, and any backoff have all expired.
-    fn blocked_until(&self, voter: &NodeState, now: Moment) -> Moment {
+    fn blocked_until(&self, state: &NodeState, now: Moment) -> Moment {
         let mut base = self.stand_delay.floor.latest(self.quorum_since.unwrap_or(now));
 
-        if let Some(promise) = &voter.promise
-            && promise.holder != voter.me
-            && voter.keeps(Rule::OwnPromiseBinds)
+        if let Some(promise) = &state.promise
+            && promise.holder != state.me
+            && state.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(promise.until);
         }
 
-        if let Some(until) = voter.quiet_until()
-            && voter.keeps(Rule::QuietPeriod)
-            && voter.keeps(Rule::OwnPromiseBinds)
+        if let Some(until) = state.quiet_until()
+            && state.keeps(Rule::QuietPeriod)
+            && state.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(until);
         }
@@ -188,11 +188,11 @@ impl Follower {
 
     /// Returns the time at which this node will run for election if nothing changes (R67). This is
     /// `blocked_until`, plus the waits that let more suitable nodes run first, plus a random delay.
-    fn stand_time(&self, voter: &NodeState, now: Moment) -> Moment {
-        let blocked_until = self.blocked_until(voter, now);
+    fn stand_time(&self, state: &NodeState, now: Moment) -> Moment {
+        let blocked_until = self.blocked_until(state, now);
         // Skip the delay for better-ranked nodes if an operator has chosen this node, or if the
         // node has ended its own term in order to be elected again.
-        if self.stand_delay.is_eager || voter.is_asked_to_stand(now) {
+        if self.stand_delay.is_eager || state.is_asked_to_stand(now) {
             return blocked_until;
         }
 
@@ -200,42 +200,42 @@ impl Follower {
             SampleWait::Ended(at) => blocked_until.latest(at),
             SampleWait::None | SampleWait::Running => blocked_until,
         };
-        let turn = self.turn(voter, now);
-        let mut first_turn = free_at.after(caretaker_delay(voter, now)).after(turn.penalty);
+        let turn = self.turn(state, now);
+        let mut first_turn = free_at.after(caretaker_delay(state, now)).after(turn.penalty);
 
         // At the very first election, give a preferred voter time to start (P8).
-        if awaits_better(voter, now) {
+        if awaits_better(state, now) {
             let startup_wait_end =
-                self.quorum_since.unwrap_or(now).after(initial_election_delay(voter));
+                self.quorum_since.unwrap_or(now).after(initial_election_delay(state));
             first_turn = first_turn.latest(startup_wait_end);
         }
 
-        let stagger_delay = voter.timing().stagger().saturating_mul(turn.staggers);
+        let stagger_delay = state.timing().stagger().saturating_mul(turn.staggers);
         first_turn.after(stagger_delay).after(self.jitter)
     }
 
     /// Returns how long this node lets other candidates go first. It waits one `stagger` interval
     /// for each rival that ranks higher. A poorly suited node, such as an unhealthy one, also waits
     /// for a `penalty`, but only before its first attempt.
-    fn turn(&self, voter: &NodeState, now: Moment) -> CandidacyTurn {
-        let rivals_ahead = voter.rank(now);
+    fn turn(&self, state: &NodeState, now: Moment) -> CandidacyTurn {
+        let rivals_ahead = state.rank(now);
         let is_first_attempt = self.stand_delay.failed_elections == 0;
 
         // A node that is unhealthy, on standby, or has recently stepped down is the last resort
         // (R69). It runs for election only after all other nodes have had their turn, and several
         // such nodes run in the order of their rank.
-        if is_first_attempt && voter.is_held_back(now) {
-            let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
+        if is_first_attempt && state.is_held_back(now) {
+            let voters = u32::try_from(state.members().voters().count()).unwrap_or(u32::MAX);
             let staggers = rivals_ahead.saturating_add(voters);
-            return CandidacyTurn { penalty: voter.dead_after(), staggers };
+            return CandidacyTurn { penalty: state.dead_after(), staggers };
         }
 
         // If a rival has a newer service definition than this node, wait an extra `dead_after`, so
         // that the rival wins. The normal delay would be too short after a restart of all nodes.
         // Each node stays out of elections for a while after it starts, and the rival may have
         // started later (R230).
-        if is_first_attempt && rivals_ahead > 0 && voter.is_behind_a_rival(now) {
-            return CandidacyTurn { penalty: voter.dead_after(), staggers: rivals_ahead };
+        if is_first_attempt && rivals_ahead > 0 && state.is_behind_a_rival(now) {
+            return CandidacyTurn { penalty: state.dead_after(), staggers: rivals_ahead };
         }
 
         CandidacyTurn { penalty: Duration::ZERO, staggers: rivals_ahead }
@@ -244,20 +244,20 @@ impl Follower {
     /// Adds the next time at which the result of `decide_to_stand` can change without a new input.
     pub(crate) fn add_deadlines(
         &self,
-        voter: &NodeState,
+        state: &NodeState,
         now: Moment,
         next_deadline: &mut NextDeadline,
     ) {
         // Add no deadline while this node is bound by its promise to a master. It cannot run for
         // election until the promise expires, and the caller already wakes up at that time.
-        let is_bound = voter.running_promise(now).is_some() && voter.keeps(Rule::OwnPromiseBinds);
-        if self.quorum_since.is_none() || is_bound || !self.may_stand(voter, now) {
+        let is_bound = state.running_promise(now).is_some() && state.keeps(Rule::OwnPromiseBinds);
+        if self.quorum_since.is_none() || is_bound || !self.may_stand(state, now) {
             return;
         }
 
-        let blocked_until = self.blocked_until(voter, now);
+        let blocked_until = self.blocked_until(state, now);
         let awaits_samples = self.sample_wait == SampleWait::Running;
-        let may_need_samples = voter.sampler.has_command || awaits_samples;
+        let may_need_samples = state.sampler.has_command || awaits_samples;
 
         if !now.has_surely_reached(blocked_until) && may_need_samples {
             // Wake up as soon as this node is allowed to run for election. At that time it has to
@@ -268,8 +268,8 @@ impl Follower {
             if now.waited_since(blocked_until) < SAMPLE_WAIT {
                 next_deadline.waits_until(blocked_until.after(SAMPLE_WAIT));
             }
-        } else if !voter.is_barred(now) {
-            next_deadline.waits_until(self.stand_time(voter, now));
+        } else if !state.is_barred(now) {
+            next_deadline.waits_until(self.stand_time(state, now));
         }
     }
 }
@@ -277,17 +277,17 @@ impl Follower {
 /// Returns how long this node waits for the last master to run for election first. The wait applies
 /// only if this node would become a mere caretaker, which keeps monitoring alive but runs no
 /// services. Returns zero otherwise.
-fn caretaker_delay(voter: &NodeState, now: Moment) -> Duration {
-    let Some(incumbent) = voter.other_incumbent() else { return Duration::ZERO };
-    if !voter.would_be_caretaker(now) {
+fn caretaker_delay(state: &NodeState, now: Moment) -> Duration {
+    let Some(incumbent) = state.other_incumbent() else { return Duration::ZERO };
+    if !state.would_be_caretaker(now) {
         return Duration::ZERO;
     }
 
     // If the last master is reachable, wait four times as long for it. It may be holding back its
     // own candidacy because it is unhealthy or on standby, but it should still get to run before
     // this node.
-    let dead_after = voter.dead_after();
-    let is_reachable = voter.peers.heard(incumbent, now, dead_after).is_some();
+    let dead_after = state.dead_after();
+    let is_reachable = state.peers.heard(incumbent, now, dead_after).is_some();
     if is_reachable { dead_after * 4 } else { dead_after }
 }
 
@@ -296,18 +296,18 @@ fn caretaker_delay(voter: &NodeState, now: Moment) -> Duration {
 /// At the very first election, that voter may still be starting, or may not be connected to all
 /// nodes yet. A short wait lets machines that are powered on together elect the preferred node
 /// straight away (P8).
-fn awaits_better(voter: &NodeState, now: Moment) -> bool {
-    if voter.has_known_master {
+fn awaits_better(state: &NodeState, now: Moment) -> bool {
+    if state.has_known_master {
         return false;
     }
-    voter
+    state
         .other_voters()
-        .any(|other| other.may_lead() && preference::is_better(voter, &other.id, &voter.me, now))
+        .any(|other| other.may_lead() && preference::is_better(state, &other.id, &state.me, now))
 }
 
 /// Returns how long the first election waits for preferred voters.
-fn initial_election_delay(voter: &NodeState) -> Duration {
-    let timing = voter.timing();
+fn initial_election_delay(state: &NodeState) -> Duration {
+    let timing = state.timing();
     (timing.heartbeat() * 2).min(timing.dead_after() / 4)
 }
 
@@ -326,7 +326,7 @@ pub(crate) enum HeartbeatOutcome {
 /// Handles a heartbeat. The node either refuses it, or gives the requested promise and sends an
 /// acknowledgement (R10, R24).
 pub(crate) fn on_heartbeat(
-    voter: &mut NodeState,
+    state: &mut NodeState,
     from: &NodeId,
     beat: &Heartbeat,
     now: Moment,
@@ -336,63 +336,63 @@ pub(crate) fn on_heartbeat(
     // - The sender has already released the heartbeat's term (R38).
     // - The requested promise length is one that no valid configuration allows (R28).
     let is_promise_invalid = beat.promise > PROMISE_MAX || beat.promise.is_zero();
-    if voter.is_storage_failed() || voter.has_released(from, beat.term) || is_promise_invalid {
+    if state.is_storage_failed() || state.has_released(from, beat.term) || is_promise_invalid {
         return HeartbeatOutcome::Nothing;
     }
 
-    if let Err(refusal) = accept_master(voter, from, beat, now) {
-        answer(voter, from, beat, HeartbeatReply::Refused(refusal), now);
+    if let Err(refusal) = accept_master(state, from, beat, now) {
+        answer(state, from, beat, VoterDecision::Refused(refusal), now);
         return HeartbeatOutcome::Nothing;
     }
-    if voter.activity != Activity::Idle {
+    if state.activity != Activity::Idle {
         // This node's programs from its own term as master are not all dead yet, so do not reply.
         // An acknowledgement would help the new master to get its lease, and to start its programs
         // too early (R34).
         return HeartbeatOutcome::Superseded;
     }
 
-    follow(voter, from, beat, now);
-    answer(voter, from, beat, HeartbeatReply::Granted, now);
+    follow(state, from, beat, now);
+    answer(state, from, beat, VoterDecision::Granted, now);
     HeartbeatOutcome::Master
 }
 
 /// Checks whether this node may accept the sender as the master of the heartbeat's term.
 fn accept_master(
-    voter: &mut NodeState,
+    state: &mut NodeState,
     from: &NodeId,
     beat: &Heartbeat,
     now: Moment,
 ) -> Result<(), VoteRefusal> {
-    let mine = voter.term();
+    let mine = state.term();
     if beat.term < mine {
         return Err(VoteRefusal::StaleTerm { mine });
     }
-    if voter.durable().highest_term().is_jump_to(beat.term) {
-        voter.alarm(Alarm::TermJump { peer: from.clone(), term: beat.term }, now);
+    if state.durable().highest_term().is_jump_to(beat.term) {
+        state.alarm(Alarm::TermJump { peer: from.clone(), term: beat.term }, now);
         return Err(VoteRefusal::TermJump { mine });
     }
 
-    if !voter.knows_as_electable(from) {
+    if !state.knows_as_electable(from) {
         return Err(VoteRefusal::NotAVoter);
     }
-    if let Some(first) = other_master(voter, from, beat.term) {
-        voter.alarm(
+    if let Some(first) = other_master(state, from, beat.term) {
+        state.alarm(
             Alarm::TwoMastersInTerm { term: beat.term, first: first.clone(), second: from.clone() },
             now,
         );
         return Err(VoteRefusal::SecondMaster { first });
     }
 
-    match voter.compare(from, beat.position, beat.hash, now) {
+    match state.compare(from, beat.position, beat.hash, now) {
         Relation::Conflict => Err(VoteRefusal::PositionConflict { at: beat.position }),
         Relation::Newer | Relation::Same | Relation::Older => Ok(()),
     }
 }
 
 /// Returns the master that this node already knows for `term`, if it is not `from`.
-fn other_master(voter: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> {
-    let (master_term, first) = voter.master_of.as_ref()?;
-    if *master_term == term && first != from && voter.keeps(Rule::OneMasterPerTerm) {
+fn other_master(state: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> {
+    let (master_term, first) = state.master_of.as_ref()?;
+    if *master_term == term && first != from && state.keeps(Rule::OneMasterPerTerm) {
         return Some(first.clone());
     }
     None
@@ -401,65 +401,65 @@ fn other_master(voter: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> 
 /// Applies a valid heartbeat. This node enters the heartbeat's term, and promises to vote for no
 /// other node for a while. If the master has committed the cluster.yaml that this node has
 /// accepted, this node commits it too.
-fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
+fn follow(state: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     // If this node has not voted in the heartbeat's term, record a vote for the sender. It then
     // cannot help to elect a second master in that term (R10).
-    let has_not_voted = beat.term > voter.term() || voter.durable().vote.is_none();
-    if has_not_voted && voter.keeps(Rule::HeartbeatTakesVote) {
-        voter.disk_state.enter_term(beat.term, Some(from));
+    let has_not_voted = beat.term > state.term() || state.durable().vote.is_none();
+    if has_not_voted && state.keeps(Rule::HeartbeatTakesVote) {
+        state.disk_state.enter_term(beat.term, Some(from));
     }
-    voter.master_of = Some((beat.term, from.clone()));
-    voter.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
+    state.master_of = Some((beat.term, from.clone()));
+    state.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
 
     // An operator has chosen this node as master, but the sender still holds the lease. The sender
     // is only a caretaker, which keeps monitoring alive and runs no services. Ask it to give up its
     // term (N9).
     if beat.caretaker_for.is_some()
-        && voter.is_asked_to_stand(now)
-        && voter.durable().accepted.position == beat.position
+        && state.is_asked_to_stand(now)
+        && state.durable().accepted.position == beat.position
     {
-        let nonce = voter.nonce();
-        let to = Some(voter.me.clone());
-        voter.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
+        let nonce = state.nonce();
+        let to = Some(state.me.clone());
+        state.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
     }
 
     // Give the promise, for the length that the heartbeat requests (R24).
     let length =
-        if voter.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { voter.dead_after() };
+        if state.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { state.dead_after() };
     // Before a node gives a promise, it must store the promise's length on disk. With adaptive
     // timing the length can grow, so store the maximum right away. A longer promise then does not
     // have to wait for another disk write (R82).
-    let may_grow = voter.timing().adapt().is_some() && voter.keeps(Rule::HighWaterOfAdapting);
-    let longest = if may_grow { length.max(voter.dead_after()) } else { length };
-    voter.disk_state.note_promise_length(longest, now);
-    voter.promise(from, beat.term, length, now);
-    if let Some(promise) = voter.promise.as_mut() {
+    let may_grow = state.timing().adapt().is_some() && state.keeps(Rule::HighWaterOfAdapting);
+    let longest = if may_grow { length.max(state.dead_after()) } else { length };
+    state.disk_state.note_promise_length(longest, now);
+    state.promise(from, beat.term, length, now);
+    if let Some(promise) = state.promise.as_mut() {
         promise.is_acting = beat.is_acting;
     }
 
-    let accepted = &voter.durable().accepted;
+    let accepted = &state.durable().accepted;
     if accepted.position == beat.committed {
-        voter.commit_accepted();
+        state.commit_accepted();
     }
 }
 
 /// Sends the reply to a heartbeat, as soon as this node's term and vote are on disk.
 fn answer(
-    voter: &mut NodeState,
+    state: &mut NodeState,
     to: &NodeId,
     beat: &Heartbeat,
-    verdict: HeartbeatReply,
+    verdict: VoterDecision,
     now: Moment,
 ) {
-    let (position, hash) = voter.disk_state.on_disk();
+    let (position, hash) = state.disk_state.on_disk();
     let ack = HeartbeatAck {
         term: beat.term,
         sequence: beat.sequence,
         position,
         hash,
         verdict,
-        presence: voter.presence_for(to, now),
+        presence: state.presence_for(to, now),
     };
 
-    voter.send_after_vote(to, Message::HeartbeatAck(ack));
+    state.send_after_vote(to, Message::HeartbeatAck(ack));
 }

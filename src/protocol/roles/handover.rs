@@ -23,8 +23,7 @@
 //! | `check_named` | `Plan::to` | `Unhealthy`, if an operator retries a failed service | unless forced |
 //! | `check_holder` | a former master whose stop failed | all three, unless it is exiting | no |
 //!
-//! The field `voter` is always this node's own state. `keeps(rule)` is a switch for mutation tests.
-//! Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -107,8 +106,8 @@ impl Plan {
     /// Returns whether the master has to measure how recent each node's data is before it stops
     /// anything (R97). A master that is shutting down stops in any case, so it measures only after
     /// the stop.
-    pub(crate) fn needs_samples(&self, voter: &NodeState) -> bool {
-        !self.is_forced && !voter.is_leaving && lag_limit(voter, &self.reason).is_some()
+    pub(crate) fn needs_samples(&self, state: &NodeState) -> bool {
+        !self.is_forced && !state.is_leaving && lag_limit(state, &self.reason).is_some()
     }
 
     /// Returns whether this plan has to be dropped because a job is running. That applies to two
@@ -117,17 +116,17 @@ impl Plan {
     /// - A failback, which waits until the job has ended (R180).
     /// - A move to a node where the service has failed before, if the job started after the plan
     ///   was made. The move would kill the job, so it must be reconsidered (R200).
-    pub(crate) fn yields_to_job(&self, voter: &NodeState) -> bool {
+    pub(crate) fn yields_to_job(&self, state: &NodeState) -> bool {
         let is_failback =
-            self.reason == StopReason::Failback && voter.keeps(Rule::FailbackAwaitsJobs);
-        voter.runs_job && (is_failback || self.assumes_no_job)
+            self.reason == StopReason::Failback && state.keeps(Rule::FailbackAwaitsJobs);
+        state.runs_job && (is_failback || self.assumes_no_job)
     }
 
     /// Returns whether the handover was requested so recently that the master should wait for new
     /// replies before it refuses. Scripts often request a transfer right after the command that
     /// makes it possible, and the peers may not have reported the change yet.
-    pub(crate) fn is_young(&self, voter: &NodeState, now: Moment) -> bool {
-        let until = self.since.after(voter.timing().reply_time() * 2);
+    pub(crate) fn is_young(&self, state: &NodeState, now: Moment) -> bool {
+        let until = self.since.after(state.timing().reply_time() * 2);
         self.asker.is_some() && !now.has_surely_reached(until)
     }
 }
@@ -156,7 +155,7 @@ enum SuccessorSearch {
 /// The parts of a master's state that are needed to choose and check a successor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HandoverCheck<'a> {
-    pub(crate) voter: &'a NodeState,
+    pub(crate) state: &'a NodeState,
     /// The master's lease, which holds each voter's latest heartbeat acknowledgement.
     pub(crate) lease: &'a Lease,
     /// Tracks which nodes have stored the current cluster.yaml.
@@ -168,7 +167,7 @@ impl HandoverCheck<'_> {
     /// Checks that `target` meets every precondition for a handover (R36), based on the replies
     /// from the last two heartbeat intervals.
     pub(crate) fn check(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        self.check_within(target, self.voter.lag_limit())?;
+        self.check_within(target, self.state.lag_limit())?;
         self.check_fence(target)
     }
 
@@ -176,10 +175,10 @@ impl HandoverCheck<'_> {
     /// hook to take them away. As master, `target` would have to either start the services while
     /// the resources are in use (R95), or wait for the former master to clean up (R222).
     pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        let voter = self.voter;
-        let is_cleanup_open = voter.awaits_fence || voter.hears_holder_beside(target, self.now);
-        let has_fence_hook = voter.is_fenced_by(target);
-        if is_cleanup_open && !has_fence_hook && voter.keeps(Rule::SuccessorFences) {
+        let state = self.state;
+        let is_cleanup_open = state.awaits_fence || state.hears_holder_beside(target, self.now);
+        let has_fence_hook = state.is_fenced_by(target);
+        if is_cleanup_open && !has_fence_hook && state.keeps(Rule::SuccessorFences) {
             return Err(HandoverRefusal::NoFence);
         }
         Ok(())
@@ -191,7 +190,7 @@ impl HandoverCheck<'_> {
     /// node's data (R72). An operator may name a node on which a service has failed before, to try
     /// the service there again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
-        let max_lag = if plan.is_forced { None } else { lag_limit(self.voter, &plan.reason) };
+        let max_lag = if plan.is_forced { None } else { lag_limit(self.state, &plan.reason) };
         if plan.reason == StopReason::HolderLeads {
             return self.check_holder(target, max_lag);
         }
@@ -199,12 +198,12 @@ impl HandoverCheck<'_> {
         // A failback needs a target with no known problem (R41), so check the target's latest
         // report. It may show a problem that was unknown at the last election: the target's
         // `backup` steps start only once there is a master.
-        if plan.reason == StopReason::Failback && !self.voter.suitability(target).is_beyond_doubt()
+        if plan.reason == StopReason::Failback && !self.state.suitability(target).is_beyond_doubt()
         {
             return Err(HandoverRefusal::Unhealthy);
         }
 
-        let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
+        let is_retry = plan.reason.moves_by_hand() && self.state.may_retry_on(target);
         match self.check_within(target, max_lag) {
             Err(HandoverRefusal::Unhealthy) if is_retry => self.check_willing(target)?,
             verdict => verdict?,
@@ -219,7 +218,7 @@ impl HandoverCheck<'_> {
     /// `target` is therefore accepted even if it is unhealthy, is on standby, or has just stepped
     /// down (R221).
     fn check_holder(&self, target: &NodeId, max_lag: Option<u64>) -> Result<(), HandoverRefusal> {
-        if self.voter.is_exiting(target) {
+        if self.state.is_exiting(target) {
             return Err(HandoverRefusal::HeldOff);
         }
 
@@ -238,11 +237,11 @@ impl HandoverCheck<'_> {
         target: &NodeId,
         max_lag: Option<u64>,
     ) -> Result<(), HandoverRefusal> {
-        let voter = self.voter;
-        if *target == voter.me {
+        let state = self.state;
+        if *target == state.me {
             return Err(HandoverRefusal::AlreadyMaster);
         }
-        let members = voter.members();
+        let members = state.members();
         let Some(member) = members.find(target).filter(|member| member.may_lead()) else {
             return Err(HandoverRefusal::NotElectable);
         };
@@ -250,13 +249,13 @@ impl HandoverCheck<'_> {
         if !self.has_replied_recently(target) {
             return Err(HandoverRefusal::NotFresh);
         }
-        let presence = match voter.peers.get(target) {
+        let presence = match state.peers.get(target) {
             Some(peer) => &peer.presence,
             None => return Err(HandoverRefusal::NotFresh),
         };
 
         // The target needs the current cluster.yaml, or the voters would refuse it.
-        let has_document = presence.position == voter.durable().committed.position
+        let has_document = presence.position == state.durable().committed.position
             || self.replication.is_held_by(target);
         if !has_document {
             return Err(HandoverRefusal::Behind);
@@ -276,11 +275,11 @@ impl HandoverCheck<'_> {
             return Err(HandoverRefusal::TooFewVoters);
         }
 
-        voter.check_successor_data(target, max_lag, self.now)?;
+        state.check_successor_data(target, max_lag, self.now)?;
 
         // The health check must come last. A caller may accept an `Unhealthy` target as a last
         // resort, and relies on that target having passed all the checks above.
-        if voter.loses_nothing_to(presence) {
+        if state.loses_nothing_to(presence) {
             // Every service that fails on the target also fails on this master, so the target's
             // health is no reason to refuse it (R176).
             return self.check_willing(target);
@@ -296,8 +295,8 @@ impl HandoverCheck<'_> {
         target: &NodeId,
         max_lag: Option<u64>,
     ) -> Result<(), HandoverRefusal> {
-        let suitability = self.voter.suitability(target);
-        if suitability.unfitness.is_some() && !self.voter.keeps(Rule::FewerFailuresLead) {
+        let suitability = self.state.suitability(target);
+        if suitability.unfitness.is_some() && !self.state.keeps(Rule::FewerFailuresLead) {
             return Err(HandoverRefusal::Unhealthy);
         }
 
@@ -322,8 +321,8 @@ impl HandoverCheck<'_> {
     /// Refuses `target` if it is on standby, or is pausing its candidacy after a step-down. The
     /// health of its services is ignored.
     fn check_willing(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        let member = self.voter.members().find(target).ok_or(HandoverRefusal::NotElectable)?;
-        let outlook = self.voter.peers.get(target).and_then(|it| it.presence.outlook.as_ref());
+        let member = self.state.members().find(target).ok_or(HandoverRefusal::NotElectable)?;
+        let outlook = self.state.peers.get(target).and_then(|it| it.presence.outlook.as_ref());
         let is_electable = outlook.is_none_or(|it| it.hold_off.is_none());
         let is_healthy = true;
         refusal_of(Resort::of(member, is_healthy, is_electable))
@@ -333,8 +332,8 @@ impl HandoverCheck<'_> {
     /// uses the heartbeat replies that have arrived since `plan` was made.
     pub(crate) fn decide(&self, plan: &Plan) -> PlanVerdict {
         let awaits_samples =
-            plan.needs_samples(self.voter) && !self.voter.is_surveyed(plan.since, self.now);
-        let is_young = plan.is_young(self.voter, self.now);
+            plan.needs_samples(self.state) && !self.state.is_surveyed(plan.since, self.now);
+        let is_young = plan.is_young(self.state, self.now);
 
         // New information may still change the result. The nodes may be measuring their data again
         // (`awaits_samples`). If the request is very recent (`is_young`), they may not have replied
@@ -362,8 +361,8 @@ impl HandoverCheck<'_> {
         // fenced, unless the transfer is forced (R222).
         let is_plain_transfer = plan.reason == StopReason::TransferAsked && !plan.is_forced;
         if is_plain_transfer
-            && self.voter.awaits_fence
-            && self.voter.keeps(Rule::TransferAwaitsFence)
+            && self.state.awaits_fence
+            && self.state.keeps(Rule::TransferAwaitsFence)
         {
             return SuccessorSearch::Refused(HandoverRefusal::NoFence);
         }
@@ -404,7 +403,7 @@ impl HandoverCheck<'_> {
     fn have_answered(&self, target: &NodeId, since: Moment) -> bool {
         self.has_answered(target, since)
             && self.count_ready_voters(target, |id| self.has_answered(id, since))
-                >= self.voter.members().majority()
+                >= self.state.members().majority()
     }
 
     fn has_answered(&self, id: &NodeId, since: Moment) -> bool {
@@ -428,11 +427,11 @@ impl HandoverCheck<'_> {
         // whose probes fail on a node, and that list must not have grown. `None` means that the
         // whole node is unfit.
         choices.retain(|choice| {
-            let failing_now = self.voter.suitability(&choice.id).ruled_out();
+            let failing_now = self.state.suitability(&choice.id).ruled_out();
             failing_now.is_some_and(|failing| failing.is_subset(&choice.ruled_out))
         });
 
-        let successors = self.successors(Some(&choices), self.voter.lag_limit());
+        let successors = self.successors(Some(&choices), self.state.lag_limit());
         let is_due = choices.iter().any(|it| it.is_due(self.now) && successors.contains(&it.id));
         if !is_due {
             return None;
@@ -468,7 +467,7 @@ impl HandoverCheck<'_> {
     /// Returns the nodes that could take over if failing services, hooks and programs are ignored.
     /// `placement::decide` chooses among these nodes.
     pub(crate) fn available(&self) -> Vec<NodeId> {
-        self.available_within(self.voter.lag_limit())
+        self.available_within(self.state.lag_limit())
     }
 
     fn available_within(&self, max_lag: Option<u64>) -> Vec<NodeId> {
@@ -478,7 +477,7 @@ impl HandoverCheck<'_> {
             .filter(|id| self.check_fence(id).is_ok())
             .cloned()
             .collect();
-        self.voter.sort_for_repair(&mut available, self.now);
+        self.state.sort_for_repair(&mut available, self.now);
         available
     }
 
@@ -491,14 +490,14 @@ impl HandoverCheck<'_> {
             // According to the last heartbeat replies, no node can take over, but they may be
             // outdated. So consider every node that is allowed to be master. The next replies will
             // show whether one of them can take over, and if not, why.
-            let others = self.voter.other_voters().filter(|it| it.may_lead());
+            let others = self.state.other_voters().filter(|it| it.may_lead());
             candidates = others.map(|it| it.id.clone()).collect();
         }
 
         // Ask `placement` which nodes could take over the failing hooks and programs. If a handover
         // was recently cancelled, no move is allowed until its backoff ends at `earliest`.
-        let earliest = self.voter.backoff_end().unwrap_or_default();
-        let mut facts = self.voter.facts(candidates, earliest, self.now);
+        let earliest = self.state.backoff_end().unwrap_or_default();
+        let mut facts = self.state.facts(candidates, earliest, self.now);
         facts.to_repair = [Workload::Programs].into();
         match placement::decide(&facts) {
             Placement::Move(choices) => Ok(choices),
@@ -539,7 +538,7 @@ impl HandoverCheck<'_> {
     /// Returns the other voters, starting with the one that is best able to run the services.
     /// Voters that are equally able are ordered by preference (R175).
     fn candidates(&self) -> impl Iterator<Item = &NodeId> {
-        let ordered = self.voter.by_suitability(self.voter.other_voters(), self.now);
+        let ordered = self.state.by_suitability(self.state.other_voters(), self.now);
         ordered.into_iter().map(|member| &member.id)
     }
 
@@ -548,21 +547,21 @@ impl HandoverCheck<'_> {
     /// writable, because it can vote once it has stopped its services.
     fn count_ready_voters(&self, target: &NodeId, counts: impl Fn(&NodeId) -> bool) -> usize {
         let ready = self
-            .voter
+            .state
             .other_voters()
             .filter(|member| counts(&member.id) && self.could_vote_for(&member.id, target));
-        ready.count() + usize::from(self.voter.is_storage_writable())
+        ready.count() + usize::from(self.state.is_storage_writable())
     }
 
     fn could_vote_for(&self, id: &NodeId, target: &NodeId) -> bool {
-        let Some(peer) = self.voter.peers.get(id) else { return false };
+        let Some(peer) = self.state.peers.get(id) else { return false };
         let hears_target = id == target || peer.presence.hears.contains(target);
         peer.presence.is_vote_ready && hears_target
     }
 
     /// Returns whether the peer has acknowledged a heartbeat within twice the expected reply time.
     fn has_replied_recently(&self, id: &NodeId) -> bool {
-        let limit = self.voter.timing().reply_time() * 2;
+        let limit = self.state.timing().reply_time() * 2;
         let answered = self.lease.of(id).map(|support| support.answered);
         answered.is_some_and(|at| self.now.held_since(at) < limit)
     }
@@ -571,8 +570,8 @@ impl HandoverCheck<'_> {
 /// Returns how far a successor's data may be behind in a handover for `reason`, or `None` if there
 /// is no limit. If cluster.yaml sets no limit, a transfer that an operator has requested allows no
 /// lag at all (R72).
-pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
-    match voter.lag_limit() {
+pub(crate) fn lag_limit(state: &NodeState, reason: &StopReason) -> Option<u64> {
+    match state.lag_limit() {
         None if *reason == StopReason::TransferAsked => Some(0),
         limit => limit,
     }

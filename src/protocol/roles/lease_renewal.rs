@@ -4,8 +4,7 @@
 //! A voter that acknowledges a heartbeat promises not to elect another master for the time that the
 //! heartbeat requests. The lease lasts as long as a majority is bound by such promises.
 //!
-//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
-//! tests. Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -79,77 +78,77 @@ impl LeaseRenewal {
     }
 
     /// Sends a heartbeat to every peer.
-    pub(crate) fn send_heartbeats(&mut self, voter: &mut NodeState, now: Moment) {
-        self.next_beat = now.after(voter.timing().heartbeat());
-        let sequence = self.note_sending(voter, now);
+    pub(crate) fn send_heartbeats(&mut self, state: &mut NodeState, now: Moment) {
+        self.next_beat = now.after(state.timing().heartbeat());
+        let sequence = self.note_sending(state, now);
 
-        let presence = voter.presence(now);
-        for to in voter.peer_names() {
-            self.send_heartbeat(voter, &to, sequence, presence.clone(), now);
+        let presence = state.presence(now);
+        for to in state.peer_names() {
+            self.send_heartbeat(state, &to, sequence, presence.clone(), now);
         }
     }
 
     /// Skips one heartbeat.
-    pub(crate) fn skip_heartbeat(&mut self, voter: &NodeState, now: Moment) {
-        self.next_beat = now.after(voter.timing().heartbeat());
+    pub(crate) fn skip_heartbeat(&mut self, state: &NodeState, now: Moment) {
+        self.next_beat = now.after(state.timing().heartbeat());
     }
 
     /// Sends a heartbeat to a peer that has just connected. The schedule for the others is
     /// unchanged.
-    pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
-        let sequence = self.note_sending(voter, now);
-        let presence = voter.presence(now);
-        self.send_heartbeat(voter, to, sequence, presence, now);
+    pub(crate) fn heartbeat_new_peer(&mut self, state: &mut NodeState, to: &NodeId, now: Moment) {
+        let sequence = self.note_sending(state, now);
+        let presence = state.presence(now);
+        self.send_heartbeat(state, to, sequence, presence, now);
     }
 
     /// Records the send time of a new heartbeat, and returns its sequence number. This must happen
     /// before the heartbeat is sent (R23).
-    fn note_sending(&mut self, voter: &NodeState, now: Moment) -> u64 {
+    fn note_sending(&mut self, state: &NodeState, now: Moment) -> u64 {
         self.sequence += 1;
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
 
-        let promise = voter.promise_length();
+        let promise = state.promise_length();
         self.sent.push_back(Sent { sequence: self.sequence, at: now, promise });
         self.sequence
     }
 
     fn send_heartbeat(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         to: &NodeId,
         sequence: u64,
         presence: PeerState,
         now: Moment,
     ) {
-        let accepted = &voter.durable().accepted;
+        let accepted = &state.durable().accepted;
         let heartbeat = Heartbeat {
             term: self.term,
             sequence,
-            promise: voter.promise_length(),
+            promise: state.promise_length(),
             position: accepted.position,
             hash: accepted.hash,
-            committed: voter.durable().committed.position,
+            committed: state.durable().committed.position,
             // At the end of a handover, the services have stopped, but the master may still wait
             // for data measurements (`has_survey`) or for the successor to receive the latest
             // replicated data (`is_releasing`). Keep reporting `is_acting` during these waits, or
             // the followers would consider the master lost.
-            is_acting: voter.activity != Activity::Idle
-                || voter.sampler.has_survey()
+            is_acting: state.activity != Activity::Idle
+                || state.sampler.has_survey()
                 || self.is_releasing,
-            presence: PeerState { echo: voter.peers.echo_for(to, now), ..presence },
-            caretaker_for: voter.other_incumbent().cloned(),
+            presence: PeerState { echo: state.peers.echo_for(to, now), ..presence },
+            caretaker_for: state.other_incumbent().cloned(),
         };
 
-        voter.send(to, Message::Heartbeat(heartbeat));
+        state.send(to, Message::Heartbeat(heartbeat));
     }
 
     /// Records the promise that a peer has given by acknowledging a heartbeat. The resulting lease
     /// is measured from the time at which that heartbeat was sent (R25).
     pub(crate) fn supported(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         ack: &HeartbeatAck,
         now: Moment,
@@ -161,21 +160,21 @@ impl LeaseRenewal {
 
         // Accept the promise of any member, even an observer. An observer's promise counts towards
         // the lease as soon as an edit makes the observer a voter (R42).
-        if !voter.is_member_with_disk(from, ack.presence.storage) {
+        if !state.is_member_with_disk(from, ack.presence.storage) {
             return;
         }
 
         // The lease is counted from the time when the heartbeat was sent. It is shorter than the
         // voter's promise, to allow for clock drift (R22). The `else` branches are for mutation
         // tests only.
-        let promise = if voter.keeps(Rule::LeaseNamedByHeartbeat) {
+        let promise = if state.keeps(Rule::LeaseNamedByHeartbeat) {
             sent.promise
         } else {
-            voter.dead_after()
+            state.dead_after()
         };
-        let base = if voter.keeps(Rule::LeaseFromSend) { sent.at } else { now };
-        let length = if voter.keeps(Rule::DriftMargin) {
-            voter.timing().lease_length(promise)
+        let base = if state.keeps(Rule::LeaseFromSend) { sent.at } else { now };
+        let length = if state.keeps(Rule::DriftMargin) {
+            state.timing().lease_length(promise)
         } else {
             promise
         };
@@ -191,66 +190,66 @@ impl LeaseRenewal {
     /// While a configuration edit is uncommitted, the lease needs a majority of both the old and
     /// the new voters. The old voters still matter because the edit may yet be lost: this node may
     /// have the only copy, and may crash before writing it to disk.
-    pub(crate) fn lease_end(&self, voter: &NodeState) -> Option<Moment> {
-        let accepted = &voter.durable().accepted.config;
-        let committed = &voter.durable().committed.config;
-        let accepted_end = self.lease_end_under(voter, &accepted.members)?;
+    pub(crate) fn lease_end(&self, state: &NodeState) -> Option<Moment> {
+        let accepted = &state.durable().accepted.config;
+        let committed = &state.durable().committed.config;
+        let accepted_end = self.lease_end_under(state, &accepted.members)?;
 
         let is_committed = Arc::ptr_eq(accepted, committed);
-        if is_committed || !voter.keeps(Rule::LeaseOfBothDocuments) {
+        if is_committed || !state.keeps(Rule::LeaseOfBothDocuments) {
             return Some(accepted_end);
         }
 
-        let committed_end = self.lease_end_under(voter, &committed.members)?;
+        let committed_end = self.lease_end_under(state, &committed.members)?;
         Some(accepted_end.earliest(committed_end))
     }
 
     /// Returns the end of the lease that the voters in `members` currently support (R25). If this
     /// node is the only voter, its latest heartbeat counts as acknowledged.
-    fn lease_end_under(&self, voter: &NodeState, members: &Membership) -> Option<Moment> {
+    fn lease_end_under(&self, state: &NodeState, members: &Membership) -> Option<Moment> {
         // This node itself is one member of the majority.
         let peers_needed = members.majority() - 1;
         if peers_needed == 0 {
             let newest = self.sent.back()?;
-            return Some(newest.at.after(voter.timing().lease_length(newest.promise)));
+            return Some(newest.at.after(state.timing().lease_length(newest.promise)));
         }
-        self.lease.end(Self::reliable_voters(voter, members), peers_needed)
+        self.lease.end(Self::reliable_voters(state, members), peers_needed)
     }
 
     /// Returns the end of the lease that this master would have if an edit changed the membership
     /// to `members`.
     pub(crate) fn lease_end_after(
         &self,
-        voter: &NodeState,
+        state: &NodeState,
         members: &Membership,
     ) -> Option<Moment> {
-        if voter.keeps(Rule::LeaseOfPresentVoters) {
-            self.lease_end_under(voter, members)
+        if state.keeps(Rule::LeaseOfPresentVoters) {
+            self.lease_end_under(state, members)
         } else {
-            self.lease_end(voter)
+            self.lease_end(state)
         }
     }
 
     /// Returns the current voters, other than this node, whose promises count towards the lease.
-    fn supporters(voter: &NodeState) -> impl Iterator<Item = &Member> {
-        Self::reliable_voters(voter, voter.members())
+    fn supporters(state: &NodeState) -> impl Iterator<Item = &Member> {
+        Self::reliable_voters(state, state.members())
     }
 
     /// Returns the other voters in `members` whose clocks are reliable enough to support a lease
     /// (R27).
     fn reliable_voters<'a>(
-        voter: &'a NodeState,
+        state: &'a NodeState,
         members: &'a Membership,
     ) -> impl Iterator<Item = &'a Member> {
-        let others = members.voters().filter(|member| member.id != voter.me);
-        others.filter(|member| !voter.is_clock_deviant(&member.id))
+        let others = members.voters().filter(|member| member.id != state.me);
+        others.filter(|member| !state.is_clock_deviant(&member.id))
     }
 
     /// Returns the remaining time of the lease, or `None` if it has expired. Of the node's two
     /// clocks, the one that leaves less time counts (R21).
-    pub(crate) fn lease_left(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
-        let end = self.lease_end(voter)?;
-        if is_over(voter, end, now) {
+    pub(crate) fn lease_left(&self, state: &NodeState, now: Moment) -> Option<Duration> {
+        let end = self.lease_end(state)?;
+        if is_over(state, end, now) {
             return None;
         }
 
@@ -261,43 +260,43 @@ impl LeaseRenewal {
 
     /// Returns the time until which this master may act: the end of the lease minus the time that
     /// stopping may take (R31).
-    pub(crate) fn acting_until(&self, voter: &NodeState) -> Option<Moment> {
+    pub(crate) fn acting_until(&self, state: &NodeState) -> Option<Moment> {
         // Only a mutation test takes this branch. It lets the master act for an hour, regardless of
         // its lease.
-        if !voter.keeps(Rule::StopBeforeExpiry) {
+        if !state.keeps(Rule::StopBeforeExpiry) {
             return self.sent.back().map(|sent| sent.at.after(Duration::from_secs(3600)));
         }
 
-        let end = self.lease_end(voter)?;
-        let budget = voter.timing().stop_budget();
-        Some(if voter.keeps(Rule::StopBudget) { end.before(budget) } else { end })
+        let end = self.lease_end(state)?;
+        let budget = state.timing().stop_budget();
+        Some(if state.keeps(Rule::StopBudget) { end.before(budget) } else { end })
     }
 
     /// Returns the send time of the newest heartbeat that a majority has acknowledged.
-    pub(crate) fn newest_answered(&self, voter: &NodeState) -> Option<Moment> {
-        let peers_needed = voter.members().majority() - 1;
+    pub(crate) fn newest_answered(&self, state: &NodeState) -> Option<Moment> {
+        let peers_needed = state.members().majority() - 1;
         if peers_needed == 0 {
             return self.sent.back().map(|sent| sent.at);
         }
-        self.lease.newest_sent(Self::supporters(voter), peers_needed)
+        self.lease.newest_sent(Self::supporters(state), peers_needed)
     }
 
     /// Returns the kill deadline for programs that are ordered to stop now. They get the configured
     /// stop time, unless the lease ends too soon for that.
-    pub(crate) fn stop_limit(&self, voter: &NodeState, now: Moment) -> Moment {
-        now.after(voter.timing().stop()).earliest(self.last_kill(voter, now))
+    pub(crate) fn stop_limit(&self, state: &NodeState, now: Moment) -> Moment {
+        now.after(state.timing().stop()).earliest(self.last_kill(state, now))
     }
 
     /// Returns the latest time at which killing may begin under the current lease (R31).
-    pub(crate) fn last_kill(&self, voter: &NodeState, now: Moment) -> Moment {
-        let timing = voter.timing();
-        self.lease_end(voter).map_or(now, |end| end.before(timing.kill() + timing.margin()))
+    pub(crate) fn last_kill(&self, state: &NodeState, now: Moment) -> Moment {
+        let timing = state.timing();
+        self.lease_end(state).map_or(now, |end| end.before(timing.kill() + timing.margin()))
     }
 
-    pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {
+    pub(crate) fn add_deadlines(&self, state: &NodeState, next_deadline: &mut NextDeadline) {
         next_deadline.waits_until(self.next_beat);
-        if let Some(until) = self.acting_until(voter)
-            && voter.activity != Activity::Idle
+        if let Some(until) = self.acting_until(state)
+            && state.activity != Activity::Idle
         {
             next_deadline.ends_at(until);
         }
@@ -306,8 +305,8 @@ impl LeaseRenewal {
 
 /// Returns whether a lease that lasts until `end` has expired at `now`. The lease expires as soon
 /// as either of the node's two clocks reaches `end` (R21).
-pub(crate) fn is_over(voter: &NodeState, end: Moment, now: Moment) -> bool {
-    if voter.keeps(Rule::LeaseByFasterClock) {
+pub(crate) fn is_over(state: &NodeState, end: Moment, now: Moment) -> bool {
+    if state.keeps(Rule::LeaseByFasterClock) {
         now.may_have_reached(end)
     } else {
         now.has_surely_reached(end)

@@ -21,28 +21,28 @@ const CONNECTED_FOR: Duration = Duration::from_secs(1);
 /// Checks whether the membership may be changed to `after` (R45, R46). `editor` is the node on
 /// which the edit was requested.
 pub(crate) fn check(
-    voter: &NodeState,
+    state: &NodeState,
     replication: &Replication,
     editor: &NodeId,
     after: &Membership,
     now: Moment,
 ) -> Result<(), ChangeRefusal> {
-    let before = voter.members();
+    let before = state.members();
     let added = voters_only_in(after, before).count();
     let removed = voters_only_in(before, after).count();
     let changes = added + removed;
-    if changes > 1 && voter.keeps(Rule::OneVoterAtATime) {
+    if changes > 1 && state.keeps(Rule::OneVoterAtATime) {
         return Err(ChangeRefusal::TwoAtOnce);
     }
 
     // This master must remain a voter that may lead.
-    let me = after.voter(&voter.me, voter.durable().identity.storage);
+    let me = after.voter(&state.me, state.durable().identity.storage);
     if !me.is_some_and(Member::may_lead) {
         return Err(ChangeRefusal::MasterMustLead);
     }
 
     for member in after.voters() {
-        check_key(voter, replication, editor, member)?;
+        check_key(state, replication, editor, member)?;
     }
 
     // The remaining checks apply only if the set of voters changes.
@@ -50,12 +50,12 @@ pub(crate) fn check(
         return Ok(());
     }
     for new in voters_only_in(after, before) {
-        check_new_voter(voter, replication, new, now)?;
+        check_new_voter(state, replication, new, now)?;
     }
 
     // A majority of the new set of voters has to be available.
     let ready =
-        after.voters().filter(|member| member.id == voter.me || is_ready(voter, member, now));
+        after.voters().filter(|member| member.id == state.me || is_ready(state, member, now));
     let have = ready.count();
     let need = after.majority();
     if have < need { Err(ChangeRefusal::NoMajority { have, need }) } else { Ok(()) }
@@ -77,12 +77,12 @@ fn voters_only_in<'a>(
 /// cluster.yaml that lists this `next_pin`, or they would reject the new key (R74). Only the node
 /// itself may remove its `next_pin`, because no other node knows whether it already uses that key.
 fn check_key(
-    voter: &NodeState,
+    state: &NodeState,
     replication: &Replication,
     editor: &NodeId,
     new: &Member,
 ) -> Result<(), ChangeRefusal> {
-    let Some(old) = voter.members().find(&new.id).filter(|old| old.votes()) else { return Ok(()) };
+    let Some(old) = state.members().find(&new.id).filter(|old| old.votes()) else { return Ok(()) };
 
     if old.pin == new.pin {
         // The current key (`pin`) is unchanged, so only the announced next key (`next_pin`) can
@@ -95,7 +95,7 @@ fn check_key(
     } else if old.next_pin == Some(new.pin) {
         // A key rotation: the key that was announced in `next_pin` becomes the current one. Allow
         // this only if every voter already has the configuration that announces it.
-        return check_all_voters_have_document(voter, replication);
+        return check_all_voters_have_document(state, replication);
     }
 
     Err(ChangeRefusal::OtherKey { node: new.id.clone() })
@@ -103,10 +103,10 @@ fn check_key(
 
 /// Checks that the current configuration is committed, and that every voter has acknowledged it.
 fn check_all_voters_have_document(
-    voter: &NodeState,
+    state: &NodeState,
     replication: &Replication,
 ) -> Result<(), ChangeRefusal> {
-    match voter.members().voters().find(|member| !replication.is_held_by(&member.id)) {
+    match state.members().voters().find(|member| !replication.is_held_by(&member.id)) {
         Some(member) => Err(ChangeRefusal::DocumentMissing { at: member.id.clone() }),
         None => Ok(()),
     }
@@ -116,13 +116,13 @@ fn check_all_voters_have_document(
 /// knows. It must also be up to date, have been connected for a while, and have a working link in
 /// both directions to each voter.
 fn check_new_voter(
-    voter: &NodeState,
+    state: &NodeState,
     replication: &Replication,
     new: &Member,
     now: Moment,
 ) -> Result<(), ChangeRefusal> {
     let node = new.id.clone();
-    let old = voter.members().find(&new.id);
+    let old = state.members().find(&new.id);
     let is_observer = old.is_some_and(|old| {
         old.role == MemberRole::Observer && old.storage == new.storage && old.pin == new.pin
     });
@@ -130,18 +130,18 @@ fn check_new_voter(
         return Err(ChangeRefusal::NotAnObserver { node });
     }
 
-    let min_connected = CONNECTED_FOR.min(voter.dead_after() * 2);
-    let caught_up_peer = voter.heard(new, now).filter(|peer| {
-        let has_document = peer.presence.position == voter.durable().accepted.position;
+    let min_connected = CONNECTED_FOR.min(state.dead_after() * 2);
+    let caught_up_peer = state.heard(new, now).filter(|peer| {
+        let has_document = peer.presence.position == state.durable().accepted.position;
         has_document && now.waited_since(peer.streak_start) >= min_connected
     });
     let Some(peer) = caught_up_peer else {
         return Err(ChangeRefusal::NotCaughtUp { node, unheard: None });
     };
 
-    check_all_voters_have_document(voter, replication)?;
-    match find_broken_link(voter, new, &peer.presence) {
-        Some(unheard) if voter.keeps(Rule::VotersReachEachOther) => {
+    check_all_voters_have_document(state, replication)?;
+    match find_broken_link(state, new, &peer.presence) {
+        Some(unheard) if state.keeps(Rule::VotersReachEachOther) => {
             Err(ChangeRefusal::NotCaughtUp { node, unheard: Some(unheard) })
         }
         Some(_) | None => Ok(()),
@@ -156,9 +156,9 @@ fn check_new_voter(
 ///
 /// Voters whose clocks run too fast are skipped. No node lists them as reachable, so their links
 /// would always look broken.
-fn find_broken_link(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unheard> {
-    for old in voter.members().voters() {
-        if old.id == new.id || voter.is_clock_deviant(&old.id) {
+fn find_broken_link(state: &NodeState, new: &Member, presence: &PeerState) -> Option<Unheard> {
+    for old in state.members().voters() {
+        if old.id == new.id || state.is_clock_deviant(&old.id) {
             continue;
         }
 
@@ -177,8 +177,8 @@ fn find_broken_link(voter: &NodeState, new: &Member, presence: &PeerState) -> Op
 /// Whether `member` can contribute to a majority after the change. An existing voter must be
 /// reachable and report that it can vote. A new voter only has to be reachable, because until the
 /// change it is an observer, and observers never report that they can vote.
-fn is_ready(voter: &NodeState, member: &Member, now: Moment) -> bool {
-    let is_new = voter.members().voter(&member.id, member.storage).is_none();
-    voter.can_rely_on(member, now)
-        && voter.heard(member, now).is_some_and(|peer| is_new || peer.presence.is_vote_ready)
+fn is_ready(state: &NodeState, member: &Member, now: Moment) -> bool {
+    let is_new = state.members().voter(&member.id, member.storage).is_none();
+    state.can_rely_on(member, now)
+        && state.heard(member, now).is_some_and(|peer| is_new || peer.presence.is_vote_ready)
 }

@@ -4,8 +4,8 @@
 //!
 //! Whether an edit is allowed is decided in `edit_check`.
 //!
-//! A *position* is the term and version of a document. The parameter `voter` is always this node's
-//! own state. `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+//! A *position* is the term and version of a document. `keeps(rule)` is a switch for mutation
+//! tests. Read it as `true`.
 
 use alloc::collections::BTreeMap;
 
@@ -38,17 +38,17 @@ pub(crate) struct Replication {
 impl Replication {
     /// Begins replication in a newly won term. The document gets a position in that term, while its
     /// content and its voters stay the same (R18).
-    pub(crate) fn begin(voter: &mut NodeState, term: Term) -> Self {
-        let mine = voter.durable().accepted.clone();
-        if voter.keeps(Rule::Restamp) {
+    pub(crate) fn begin(state: &mut NodeState, term: Term) -> Self {
+        let mine = state.durable().accepted.clone();
+        if state.keeps(Rule::Restamp) {
             let version = mine.position.version.saturating_add(1);
-            voter.disk_state.accept(mine.restamped(Position { term, version }));
+            state.disk_state.accept(mine.restamped(Position { term, version }));
         }
 
         Self {
             term,
-            recorded_by: voter.durable().sequence,
-            copies: CommitAcks::of(term, &voter.durable().accepted),
+            recorded_by: state.durable().sequence,
+            copies: CommitAcks::of(term, &state.durable().accepted),
             is_committed: false,
             is_established: false,
             pushed: BTreeMap::new(),
@@ -67,16 +67,16 @@ impl Replication {
     }
 
     /// Sends the current document to the peer `to`.
-    fn push(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
+    fn push(&mut self, state: &mut NodeState, to: &NodeId, now: Moment) {
         self.pushed.insert(to.clone(), now);
-        let document = voter.durable().accepted.clone();
-        voter.send(to, Message::Append(Append { term: self.term, document }));
+        let document = state.durable().accepted.clone();
+        state.send(to, Message::Append(Append { term: self.term, document }));
     }
 
     /// Sends the current document to every peer.
-    pub(crate) fn push_to_all(&mut self, voter: &mut NodeState, now: Moment) {
-        for to in voter.peer_names() {
-            self.push(voter, &to, now);
+    pub(crate) fn push_to_all(&mut self, state: &mut NodeState, now: Moment) {
+        for to in state.peer_names() {
+            self.push(state, &to, now);
         }
     }
 
@@ -84,35 +84,35 @@ impl Replication {
     /// voter's acknowledgement was lost. Each peer gets it at most once per heartbeat.
     pub(crate) fn push_if_missing(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         to: &NodeId,
         ack: &HeartbeatAck,
         now: Moment,
     ) {
-        let mine = &voter.durable().accepted;
+        let mine = &state.durable().accepted;
         let has_document = ack.position == mine.position && ack.hash == mine.hash;
         let is_ack_missing =
-            voter.is_voter_with_disk(to, ack.presence.storage) && !self.copies.has(to);
+            state.is_voter_with_disk(to, ack.presence.storage) && !self.copies.has(to);
         let has_newer_document = ack.position > mine.position;
 
-        let pause = voter.timing().reply_time();
+        let pause = state.timing().reply_time();
         let may_resend = self.pushed.get(to).is_none_or(|last| now.held_since(*last) >= pause);
         if (!has_document || is_ack_missing) && !has_newer_document && may_resend {
-            self.push(voter, to, now);
+            self.push(state, to, now);
         }
     }
 
     /// Counts a voter's acknowledgement that it has stored a document. The acknowledgement only
     /// counts if it is for the current document and the current term (R18).
-    pub(crate) fn count(&mut self, voter: &NodeState, from: &NodeId, ack: &AppendAck) {
-        if !voter.is_voter_with_disk(from, ack.storage) {
+    pub(crate) fn count(&mut self, state: &NodeState, from: &NodeId, ack: &AppendAck) {
+        if !state.is_voter_with_disk(from, ack.storage) {
             return;
         }
 
-        if voter.keeps(Rule::ExactCopy) {
+        if state.keeps(Rule::ExactCopy) {
             self.copies.count(from, ack.term, ack.position, ack.hash);
         } else {
-            let mine = &voter.durable().accepted;
+            let mine = &state.durable().accepted;
             self.copies.count(from, self.term, mine.position, mine.hash);
         }
     }
@@ -122,16 +122,16 @@ impl Replication {
         self.is_committed && self.copies.has(id)
     }
 
-    /// Starts replicating an edited document, which this node (`voter`) has already accepted.
-    pub(crate) fn replace(&mut self, voter: &mut NodeState, asker: EditOrigin) {
+    /// Starts replicating an edited document, which this node has already accepted.
+    pub(crate) fn replace(&mut self, state: &mut NodeState, asker: EditOrigin) {
         // If the edit raises `dead_after`, this master will request longer promises from the
         // voters. Store the new length on disk first. If the daemon restarts, it then knows how
         // long to wait for those promises to expire (R12).
-        let promise = voter.durable().accepted.config.timing.dead_after();
-        voter.disk_state.note_lease_asked(promise);
+        let promise = state.durable().accepted.config.timing.dead_after();
+        state.disk_state.note_lease_asked(promise);
 
-        self.copies = CommitAcks::of(self.term, &voter.durable().accepted);
-        self.recorded_by = voter.durable().sequence;
+        self.copies = CommitAcks::of(self.term, &state.durable().accepted);
+        self.recorded_by = state.durable().sequence;
         self.is_committed = false;
         self.edit_tracker.open(asker);
     }
@@ -141,17 +141,17 @@ impl Replication {
     ///
     /// Returns whether an edit was just committed, in which case all peers should be notified at
     /// once.
-    pub(crate) fn count_commit(&mut self, voter: &mut NodeState) -> bool {
-        if voter.is_storage_failed() {
+    pub(crate) fn count_commit(&mut self, state: &mut NodeState) -> bool {
+        if state.is_storage_failed() {
             return false;
         }
 
         // Count this node's own copy once it is on disk.
-        let me = voter.me.clone();
+        let me = state.me.clone();
         let is_on_disk =
-            voter.disk_state.is_recorded(self.recorded_by) || !voter.keeps(Rule::DurableCommit);
+            state.disk_state.is_recorded(self.recorded_by) || !state.keeps(Rule::DurableCommit);
         if !self.copies.has(&me) && is_on_disk {
-            let mine = voter.durable().accepted.clone();
+            let mine = state.durable().accepted.clone();
             self.copies.count(&me, self.term, mine.position, mine.hash);
         }
 
@@ -159,7 +159,7 @@ impl Replication {
             return false;
         }
 
-        if !self.copies.are_committed(voter.members()) {
+        if !self.copies.are_committed(state.members()) {
             return false;
         }
 
@@ -167,18 +167,18 @@ impl Replication {
         // from the voters. The new promise length must be on its own disk before then, so delay the
         // commit until that write has finished (R12).
         let raises_dead_after =
-            voter.durable().accepted.config.timing.dead_after() > voter.dead_after();
+            state.durable().accepted.config.timing.dead_after() > state.dead_after();
         if raises_dead_after && !is_on_disk {
             return false;
         }
 
         self.is_committed = true;
         self.is_established = true;
-        voter.commit_accepted();
+        state.commit_accepted();
 
         // Report the commit to whoever requested the edit. There is no requester if the new master
         // has only stamped the document with its term.
-        let Document { position, revision, .. } = voter.durable().accepted;
-        self.edit_tracker.close(voter, EditOutcome::Committed { position, revision })
+        let Document { position, revision, .. } = state.durable().accepted;
+        self.edit_tracker.close(state, EditOutcome::Committed { position, revision })
     }
 }

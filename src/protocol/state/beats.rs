@@ -37,25 +37,25 @@ impl SentBeat {
 impl Beats {
     /// Sends this node's state to its peers if a report is due. The master is skipped, because it
     /// gets the state with each heartbeat acknowledgement.
-    pub(crate) fn send_if_due(&mut self, voter: &mut NodeState, now: Moment) {
-        let heartbeat = voter.timing().heartbeat();
+    pub(crate) fn send_if_due(&mut self, state: &mut NodeState, now: Moment) {
+        let heartbeat = state.timing().heartbeat();
         if self.last.as_ref().is_some_and(|last| last.is_younger_than(heartbeat, now)) {
             return;
         }
 
-        let presence = voter.presence(now);
+        let presence = state.presence(now);
         let content = PeerState {
             age: Duration::ZERO,
             reading: Moment::default(),
             outlook: None,
             ..presence.clone()
         };
-        let has_request = voter.wanted_online.is_some();
+        let has_request = state.wanted_online.is_some();
 
         // If the state is unchanged, skip the report until the longer `interval` has passed. The
         // report may go out up to half a heartbeat early. That lets this node send it when the
         // master's heartbeat arrives, and saves a separate wake-up.
-        if let Some(interval) = relaxed_interval(voter, now)
+        if let Some(interval) = relaxed_interval(state, now)
             && let Some(last) = &self.last
             && last.content == content
             && last.has_request == has_request
@@ -65,30 +65,30 @@ impl Beats {
         }
 
         self.last = Some(SentBeat { at: now, content, has_request });
-        let master = voter.running_promise(now).map(|promise| promise.holder.clone());
-        for to in voter.peer_names().iter().filter(|to| Some(*to) != master.as_ref()) {
-            let echo = voter.peers.echo_for(to, now);
-            voter.send(to, Message::Beat(PeerState { echo, ..presence.clone() }));
+        let master = state.running_promise(now).map(|promise| promise.holder.clone());
+        for to in state.peer_names().iter().filter(|to| Some(*to) != master.as_ref()) {
+            let echo = state.peers.echo_for(to, now);
+            state.send(to, Message::Beat(PeerState { echo, ..presence.clone() }));
         }
     }
 
     /// Returns the latest time at which the next report has to be sent.
-    pub(crate) fn deadline(&self, voter: &NodeState, now: Moment) -> Moment {
-        let heartbeat = voter.timing().heartbeat();
+    pub(crate) fn deadline(&self, state: &NodeState, now: Moment) -> Moment {
+        let heartbeat = state.timing().heartbeat();
         // Compute when the next report is due. While a follower's state is unchanged, it reports at
         // the longer `relaxed_interval`. To save a wake-up, it sends such a report when a heartbeat
         // from the master arrives. The timer is only a fallback, so set it half a heartbeat later.
         let interval =
-            relaxed_interval(voter, now).map_or(heartbeat, |interval| interval + heartbeat / 2);
+            relaxed_interval(state, now).map_or(heartbeat, |interval| interval + heartbeat / 2);
         self.last.as_ref().map_or(now, |last| last.at.after(interval))
     }
 }
 
 /// Returns the longer interval that applies to unchanged reports while this node follows a master.
 /// Returns `None` if the normal heartbeat interval applies.
-fn relaxed_interval(voter: &NodeState, now: Moment) -> Option<Duration> {
-    let timing = voter.timing();
+fn relaxed_interval(state: &NodeState, now: Moment) -> Option<Duration> {
+    let timing = state.timing();
     let interval = timing.beat_interval();
-    let is_following = voter.running_promise(now).is_some();
+    let is_following = state.running_promise(now).is_some();
     if is_following && interval > timing.heartbeat() { Some(interval) } else { None }
 }

@@ -116,50 +116,50 @@ impl ClusterView {
     }
 
     /// Updates the view from the node's current state, and emits an event for each difference.
-    pub(crate) fn observe(&mut self, voter: &mut NodeState, now: Moment) {
-        for event in &voter.effects.events {
+    pub(crate) fn observe(&mut self, state: &mut NodeState, now: Moment) {
+        for event in &state.effects.events {
             if let Event::Demoted { reason, .. } = event {
                 self.own_stop_reason = Some(reason.clone());
             }
         }
 
-        self.observe_links(voter, now);
-        self.observe_quorum(voter, now);
-        self.observe_master(voter, now);
+        self.observe_links(state, now);
+        self.observe_quorum(state, now);
+        self.observe_master(state, now);
     }
 
     /// Emits events for changes in the links to the peers. Changes are rare, so this first checks
     /// cheaply whether there can be any.
-    fn observe_links(&mut self, voter: &mut NodeState, now: Moment) {
+    fn observe_links(&mut self, state: &mut NodeState, now: Moment) {
         // Both lists are ordered by name, so they can be compared in a single pass.
         let mut previous = self.heard.iter();
         let mut are_same = true;
         let mut all_hear_us = true;
-        for (id, peer) in voter.peers.all_heard(now, voter.dead_after()) {
+        for (id, peer) in state.peers.all_heard(now, state.dead_after()) {
             are_same &= previous.next() == Some(id);
             all_hear_us &= peer.hears_us;
         }
         let has_lost_peer = previous.next().is_some();
 
         if !are_same || has_lost_peer {
-            self.observe_peers(voter, now);
+            self.observe_peers(state, now);
         }
         if !all_hear_us || !self.one_way_links.is_empty() {
-            self.observe_one_way_links(voter, now);
+            self.observe_one_way_links(state, now);
         }
     }
 
     /// Emits an event for each peer that has become reachable or unreachable.
-    fn observe_peers(&mut self, voter: &mut NodeState, now: Moment) {
-        let dead_after = voter.dead_after();
+    fn observe_peers(&mut self, state: &mut NodeState, now: Moment) {
+        let dead_after = state.dead_after();
         let mut heard: BTreeSet<NodeId> = BTreeSet::new();
-        heard.extend(voter.peers.all_heard(now, dead_after).map(|(id, _)| id.clone()));
+        heard.extend(state.peers.all_heard(now, dead_after).map(|(id, _)| id.clone()));
         let mut previous = BTreeSet::new();
         previous.extend(mem::take(&mut self.heard));
 
         for peer in heard.symmetric_difference(&previous).cloned() {
             let is_heard = heard.contains(&peer);
-            voter.event(Event::PeerChanged { peer, is_heard });
+            state.event(Event::PeerChanged { peer, is_heard });
         }
         self.heard = heard.into_iter().collect();
     }
@@ -169,14 +169,14 @@ impl ClusterView {
     ///
     /// Does nothing unless this node is a voter. A peer reports only the *voters* from which it
     /// receives messages, so any other node cannot tell whether its own messages arrive.
-    fn observe_one_way_links(&mut self, voter: &mut NodeState, now: Moment) {
-        if !voter.is_voter_with_disk(&voter.me, voter.durable().identity.storage) {
+    fn observe_one_way_links(&mut self, state: &mut NodeState, now: Moment) {
+        if !state.is_voter_with_disk(&state.me, state.durable().identity.storage) {
             return self.one_way_links.clear();
         }
 
-        let dead_after = voter.dead_after();
+        let dead_after = state.dead_after();
         let mut events = Vec::new();
-        for (id, peer) in voter.peers.all_heard(now, dead_after) {
+        for (id, peer) in state.peers.all_heard(now, dead_after) {
             if peer.hears_us {
                 let repaired = self.one_way_links.remove(id);
                 if repaired.is_some_and(|link| link.is_reported) {
@@ -200,24 +200,24 @@ impl ClusterView {
         self.one_way_links.retain(|id, _| self.heard.contains(id));
 
         for event in events {
-            voter.event(event);
+            state.event(event);
         }
     }
 
     /// Emits an event if this node has gained or lost its connection to a majority of the voters.
-    fn observe_quorum(&mut self, voter: &mut NodeState, now: Moment) {
-        let has_quorum = voter.is_majority_reachable(now);
+    fn observe_quorum(&mut self, state: &mut NodeState, now: Moment) {
+        let has_quorum = state.is_majority_reachable(now);
         if has_quorum != self.has_quorum {
             self.has_quorum = has_quorum;
-            let have = voter.reachable_voter_count(now);
-            let need = voter.members().majority();
-            voter.event(Event::QuorumChanged { has_quorum, have, need });
+            let have = state.reachable_voter_count(now);
+            let need = state.members().majority();
+            state.event(Event::QuorumChanged { has_quorum, have, need });
         }
     }
 
     /// Updates the known master, and emits `MasterChanged` if the master or its term is new.
-    fn observe_master(&mut self, voter: &mut NodeState, now: Moment) {
-        let evidence = best_evidence(voter, now);
+    fn observe_master(&mut self, state: &mut NodeState, now: Moment) {
+        let evidence = best_evidence(state, now);
         if let Some(evidence) = evidence
             && let Some(master) = &self.master
             && master.id == *evidence.id
@@ -231,7 +231,7 @@ impl ClusterView {
             (Some(_), None) | (None, Some(_)) => false,
         };
         if is_unchanged {
-            voter.has_known_master |= self.master.is_some();
+            state.has_known_master |= self.master.is_some();
             return;
         }
 
@@ -248,12 +248,12 @@ impl ClusterView {
             // The master is the same. Only the source of the information has changed.
             let source = self.master.as_ref().map(|master| &master.master_source);
             self.was_direct |= source == Some(&MasterSource::Direct);
-            self.reason = Some(self.reason_for(current.as_ref(), voter));
+            self.reason = Some(self.reason_for(current.as_ref(), state));
         } else {
-            self.note_change_of_master(voter, current.as_ref(), now);
+            self.note_change_of_master(state, current.as_ref(), now);
         }
 
-        voter.has_known_master |= current.is_some();
+        state.has_known_master |= current.is_some();
         self.master = current;
     }
 
@@ -261,7 +261,7 @@ impl ClusterView {
     /// `self.master` afterwards, so it is still the old master here.
     fn note_change_of_master(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         current: Option<&ObservedMaster>,
         now: Moment,
     ) {
@@ -270,12 +270,12 @@ impl ClusterView {
 
         // Record how the old mastership ended before `self.since` and `self.last_seen` are
         // overwritten below.
-        self.note_ended(voter, now);
-        let reason = self.reason_for(current, voter);
-        self.update_failback_delay(voter, new.as_ref(), &reason, now);
-        let silent_for = self.silence(voter, now);
+        self.note_ended(state, now);
+        let reason = self.reason_for(current, state);
+        self.update_failback_delay(state, new.as_ref(), &reason, now);
+        let silent_for = self.silence(state, now);
 
-        let term = current.map_or(voter.term(), |master| master.term);
+        let term = current.map_or(state.term(), |master| master.term);
         self.changes = self.changes.saturating_add(1);
         self.since = now;
         self.last_seen = now;
@@ -283,19 +283,19 @@ impl ClusterView {
         self.reason = Some(reason.clone());
         self.changed_in = term;
 
-        voter.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
+        state.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
     }
 
     /// Records how the mastership of the currently known master has ended.
-    fn note_ended(&mut self, voter: &NodeState, now: Moment) {
+    fn note_ended(&mut self, state: &NodeState, now: Moment) {
         let Some(master) = &self.master else { return };
 
         // If the former master is still reachable, assume that it has released its term instead of
         // failing, even if no release message has arrived. That message may be late, or may have
         // been sent to the voters only.
-        let is_reachable = voter.peers.heard(&master.id, now, voter.dead_after()).is_some()
-            && !has_lapsed(voter, &master.id, now);
-        let mut why = self.reason_for(None, voter);
+        let is_reachable = state.peers.heard(&master.id, now, state.dead_after()).is_some()
+            && !has_lapsed(state, &master.id, now);
+        let mut why = self.reason_for(None, state);
         if is_reachable && matches!(why, ChangeReason::PromiseExpired | ChangeReason::NoLongerTold)
         {
             why = ChangeReason::Released;
@@ -303,12 +303,12 @@ impl ClusterView {
 
         // If the master was about to hand back to a preferred node (within one heartbeat), that may
         // be why it stepped down. Remember that node.
-        let pending_failback = voter.failback_by(&master.id, now);
+        let pending_failback = state.failback_by(&master.id, now);
         let due_failback =
-            pending_failback.filter(|failback| failback.left <= voter.timing().heartbeat());
+            pending_failback.filter(|failback| failback.left <= state.timing().heartbeat());
         let failback_to = due_failback.map(|failback| failback.to);
 
-        let has_restarted = voter.has_restarted_since(&master.id, self.since);
+        let has_restarted = state.has_restarted_since(&master.id, self.since);
         let id = master.id.clone();
         let term = master.term;
         self.ended = Some(EndedMastership { id, term, why, failback_to, has_restarted });
@@ -318,22 +318,22 @@ impl ClusterView {
     /// failure can have gone unnoticed for at most that long.
     ///
     /// Returns `None` if the master stepped down in an orderly way, or if there was no master.
-    fn silence(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
+    fn silence(&self, state: &NodeState, now: Moment) -> Option<Duration> {
         self.master.as_ref()?;
         let is_unannounced =
-            matches!(self.predecessor(voter)?.end, TermEnd::Silent | TermEnd::Crashed);
+            matches!(self.predecessor(state)?.end, TermEnd::Silent | TermEnd::Crashed);
         is_unannounced.then(|| now.held_since(self.last_seen))
     }
 
     /// Returns the previous master, and how its mastership ended.
-    pub(crate) fn predecessor(&self, voter: &NodeState) -> Option<Predecessor> {
+    pub(crate) fn predecessor(&self, state: &NodeState) -> Option<Predecessor> {
         let EndedMastership { id, term, why, failback_to, has_restarted } = self.ended.as_ref()?;
         let master = self.master.as_ref().map(|master| &master.id);
         let end = match why {
             ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.clone()),
             // A release from a restarted daemon means that the old daemon had crashed (R79).
             ChangeReason::Released if *has_restarted => TermEnd::Crashed,
-            ChangeReason::Released if voter.was_moved_from(*term) => TermEnd::ByHand,
+            ChangeReason::Released if state.was_moved_from(*term) => TermEnd::ByHand,
             ChangeReason::Released if master.is_some() && failback_to.as_ref() == master => {
                 TermEnd::Failback
             }
@@ -351,20 +351,20 @@ impl ClusterView {
     /// for mastership if it failed after a short term, or failed to take over (R41).
     fn update_failback_delay(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         new: Option<&NodeId>,
         reason: &ChangeReason,
         now: Moment,
     ) {
         if let Some(ended) = &self.master {
-            let peer = voter.peers.get(&ended.id);
+            let peer = state.peers.get(&ended.id);
             let unfitness = peer.and_then(|peer| peer.presence.unfitness());
             // The old master counts as unhealthy if its last report says so, or if it was seen
             // failing during its term. The second test is needed because a probe that failed under
             // load may pass again while the services stop, so that the last report looks healthy.
             let was_unhealthy = unfitness.is_some_and(|it| *it != Unfitness::Leaving)
-                || voter.placement.failing_master.as_ref() == Some(&ended.id);
-            let has_crashed = voter.has_restarted_since(&ended.id, self.since);
+                || state.placement.failing_master.as_ref() == Some(&ended.id);
+            let has_crashed = state.has_restarted_since(&ended.id, self.since);
 
             // The old master has failed if it vanished, or if it released its term because of a
             // fault.
@@ -372,12 +372,12 @@ impl ClusterView {
                 || (*reason == ChangeReason::Released && (was_unhealthy || has_crashed));
 
             if has_failed {
-                voter.peers.restart_eligibility(&ended.id, now);
+                state.peers.restart_eligibility(&ended.id, now);
             }
-            if voter.is_long_term(&ended.id, now.waited_since(self.since)) {
-                voter.short_terms.remove(&ended.id);
+            if state.is_long_term(&ended.id, now.waited_since(self.since)) {
+                state.short_terms.remove(&ended.id);
             } else if has_failed {
-                voter.note_short_term(&ended.id);
+                state.note_short_term(&ended.id);
             }
         }
 
@@ -385,16 +385,16 @@ impl ClusterView {
         // different node has become master, assume that the preferred node failed to take over, and
         // delay the next failback to it.
         if new.is_some()
-            && let Some(expected) = voter.failback_to.take()
+            && let Some(expected) = state.failback_to.take()
             && new != Some(&expected)
         {
-            voter.peers.restart_eligibility(&expected, now);
-            voter.note_short_term(&expected);
+            state.peers.restart_eligibility(&expected, now);
+            state.note_short_term(&expected);
         }
     }
 
     /// Returns why the known master changes to `current`, or why it is lost if `current` is `None`.
-    fn reason_for(&self, current: Option<&ObservedMaster>, voter: &NodeState) -> ChangeReason {
+    fn reason_for(&self, current: Option<&ObservedMaster>, state: &NodeState) -> ChangeReason {
         match current.map(|master| &master.master_source) {
             Some(MasterSource::Own) => return ChangeReason::ElectedHere,
             Some(MasterSource::Direct) => return ChangeReason::Announced,
@@ -413,17 +413,17 @@ impl ClusterView {
             // maintenance that stops all services: the master has then stopped on purpose, and must
             // not count as lost (R77).
             MasterSource::Direct | MasterSource::ToldBy(_)
-                if voter.has_released(&old.id, old.term) || voter.is_suspended() =>
+                if state.has_released(&old.id, old.term) || state.is_suspended() =>
             {
                 ChangeReason::Released
             }
             MasterSource::Direct => ChangeReason::PromiseExpired,
             MasterSource::ToldBy(_) => {
                 // Check whether this node had promised to support the old master. It had if it ever
-                // received that master's heartbeats (`was_direct`). `voter.promise` alone would not
+                // received that master's heartbeats (`was_direct`). `state.promise` alone would not
                 // show this reliably, because a vote for the successor overwrites it.
                 let had_promised =
-                    self.was_direct || voter.promise.as_ref().is_some_and(|p| p.holder == old.id);
+                    self.was_direct || state.promise.as_ref().is_some_and(|p| p.holder == old.id);
                 if had_promised { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
             }
         }
@@ -480,47 +480,47 @@ impl Evidence<'_> {
 
 /// Returns the best available evidence of the current master: this node's own mastership, the
 /// master's heartbeats, or the report of a peer.
-fn best_evidence(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
-    if let Activity::Acting { term, until } = voter.activity
+fn best_evidence(state: &NodeState, now: Moment) -> Option<Evidence<'_>> {
+    if let Activity::Acting { term, until } = state.activity
         && !now.may_have_reached(until)
     {
-        return Some(Evidence { id: &voter.me, term, source: Source::Own, seen: now });
+        return Some(Evidence { id: &state.me, term, source: Source::Own, seen: now });
     }
 
-    if let Some(promise) = voter.running_promise(now).filter(|promise| promise.is_acting) {
+    if let Some(promise) = state.running_promise(now).filter(|promise| promise.is_acting) {
         let Promise { holder: id, term, renewed, .. } = promise;
         return Some(Evidence { id, term: *term, source: Source::Direct, seen: *renewed });
     }
 
-    reported_by_peers(voter, now)
+    reported_by_peers(state, now)
 }
 
 /// Returns the master that a reachable peer reports following. If the peers report different
 /// masters, the report with the latest term wins.
-fn reported_by_peers(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
-    let reachable = voter.peers.all_heard(now, voter.dead_after());
-    let reports = reachable.filter_map(|(reporter, peer)| reported_by(voter, reporter, peer, now));
+fn reported_by_peers(state: &NodeState, now: Moment) -> Option<Evidence<'_>> {
+    let reachable = state.peers.all_heard(now, state.dead_after());
+    let reports = reachable.filter_map(|(reporter, peer)| reported_by(state, reporter, peer, now));
     reports.max_by_key(|evidence| evidence.term)
 }
 
 /// Returns the master that the node `reporter` follows according to its last report, unless that
 /// report is known to be outdated.
 fn reported_by<'a>(
-    voter: &NodeState,
+    state: &NodeState,
     reporter: &'a NodeId,
     peer: &'a Peer,
     now: Moment,
 ) -> Option<Evidence<'a>> {
     let master = peer.presence.follows.as_ref()?;
     let term = peer.presence.term;
-    if *master == voter.me || voter.has_released(master, term) {
+    if *master == state.me || state.has_released(master, term) {
         return None;
     }
 
     // If the reporter names itself as master, the report may be stale. Ignore it if a later term
     // has begun, or if the reporter's heartbeats have stopped.
     let is_about_itself = master == reporter;
-    if is_about_itself && (term < voter.term() || has_lapsed(voter, master, now)) {
+    if is_about_itself && (term < state.term() || has_lapsed(state, master, now)) {
         return None;
     }
 
@@ -528,7 +528,7 @@ fn reported_by<'a>(
     // alive when the report arrived. A follower, however, keeps naming a lost master for up to
     // `dead_after`, so subtract that time from a follower's report.
     let seen =
-        if is_about_itself { peer.last_heard } else { peer.last_heard.before(voter.dead_after()) };
+        if is_about_itself { peer.last_heard } else { peer.last_heard.before(state.dead_after()) };
     Some(Evidence { id: master, term, source: Source::ToldBy(reporter), seen })
 }
 
@@ -536,6 +536,6 @@ fn reported_by<'a>(
 ///
 /// This can be true while `id` still counts as reachable. A peer counts as reachable for
 /// `dead_after` after its last message, and a promise may be shorter than that.
-fn has_lapsed(voter: &NodeState, id: &NodeId, now: Moment) -> bool {
-    voter.running_promise(now).is_none() && voter.lost_master(now) == Some(id)
+fn has_lapsed(state: &NodeState, id: &NodeId, now: Moment) -> bool {
+    state.running_promise(now).is_none() && state.lost_master(now) == Some(id)
 }

@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::message::{
-    Append, AppendAck, Fetch, Heartbeat, HeartbeatAck, HeartbeatReply, Message, Offer, PeerState,
-    Release, Released, VoteRefusal, VoteReply, VoteRequest,
+    Append, AppendAck, Fetch, Heartbeat, HeartbeatAck, Message, Offer, PeerState, Release,
+    Released, VoteRefusal, VoteReply, VoteRequest, VoterDecision,
 };
 use crate::tests::sim::configs;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
@@ -61,7 +61,7 @@ fn forged_messages_from_a_peer_do_not_move_mastership() {
 
     // Build messages with impossible terms, positions and hashes.
     let document = cluster.disk(C).accepted.restamped(AHEAD);
-    let verdict = HeartbeatReply::Granted;
+    let verdict = VoterDecision::Granted;
     let vote_reply = VoteReply {
         candidacy: Term(u64::MAX),
         nonce: Nonce(0),
@@ -164,7 +164,7 @@ fn a_reply_with_an_unlisted_storage_id_does_not_depose_the_master() {
         sequence: 1,
         position: document.position,
         hash: document.hash,
-        verdict: HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine: Term(2) }),
+        verdict: VoterDecision::Refused(VoteRefusal::StaleTerm { mine: Term(2) }),
         presence: foreign,
     };
 

@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::durable::{Document, Durable};
 use crate::effects::{ChangeReason, ClientReply, ClientRequest, StepDownReason, StopReason};
-use crate::message::{HandoverRefusal, HeartbeatAck, HeartbeatReply, Message, PeerState, Release};
+use crate::message::{HandoverRefusal, HeartbeatAck, Message, PeerState, Release, VoterDecision};
 use crate::status::CurrentRole;
 use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
@@ -467,7 +467,7 @@ fn heartbeat_ack(cluster: &TestCluster, from: usize, term: Term, sequence: u64) 
     };
 
     let Document { position, hash, .. } = accepted;
-    let verdict = HeartbeatReply::Granted;
+    let verdict = VoterDecision::Granted;
     Message::HeartbeatAck(HeartbeatAck { term, sequence, position, hash, verdict, presence })
 }
 

@@ -29,8 +29,8 @@ use quorate_protocol::effects::{
 };
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::message::{
-    AppendAck, Echo, Envelope, HandoverReply, HeartbeatAck, HeartbeatReply, Message, PeerState,
-    VoteReply, VoteRequest,
+    AppendAck, Echo, Envelope, HandoverReply, HeartbeatAck, Message, PeerState, VoteReply,
+    VoteRequest, VoterDecision,
 };
 use quorate_protocol::node::Node;
 use quorate_protocol::types::{Moment, NodeId, Position, RequestId, StorageId, Term};
@@ -389,7 +389,7 @@ impl Harness {
             position: request.position,
             storage,
             rivals: None,
-            verdict: HeartbeatReply::Granted,
+            verdict: VoterDecision::Granted,
         };
 
         match message {
@@ -400,7 +400,7 @@ impl Harness {
                 sequence: heartbeat.sequence,
                 position: heartbeat.position,
                 hash: heartbeat.hash,
-                verdict: HeartbeatReply::Granted,
+                verdict: VoterDecision::Granted,
                 presence,
             }),
             Message::Append(append) => Message::AppendAck(AppendAck {
@@ -580,7 +580,7 @@ impl Harness {
     fn assert_backed_by_disk(&self, Envelope { to, message }: &Envelope) {
         let Durable { term, vote, accepted, .. } = &self.on_disk;
         match message {
-            Message::VoteReply(vote_reply) if vote_reply.verdict == HeartbeatReply::Granted => {
+            Message::VoteReply(vote_reply) if vote_reply.verdict == VoterDecision::Granted => {
                 assert_eq!((*term, vote.as_ref()), (vote_reply.candidacy, Some(to)));
             }
             Message::Vote(request) => assert!(self.has_own_vote_in(request.term)),

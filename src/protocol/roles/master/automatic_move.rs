@@ -29,10 +29,10 @@ impl Master {
     ///   would go unnoticed.
     /// - The service runner was told to exit. The runner then stops the services without waiting
     ///   for a handover (R178).
-    pub(crate) fn on_fitness(&mut self, voter: &mut NodeState, old: &Fitness, now: Moment) {
-        let has_changed = old.unfitness != voter.fitness.unfitness;
+    pub(crate) fn on_fitness(&mut self, state: &mut NodeState, old: &Fitness, now: Moment) {
+        let has_changed = old.unfitness != state.fitness.unfitness;
         if has_changed {
-            self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
+            self.has_begun_to_leave = state.fitness.unfitness == Some(Unfitness::Leaving);
         }
 
         if !self.is_undecided() {
@@ -42,46 +42,46 @@ impl Master {
         // Consider a handover at once if the service runner is exiting, or if a service's failure
         // has just disqualified this node as master. If a service has gone down without
         // disqualifying the node, only inform the peers.
-        let has_crashed = voter.fitness.services.values().any(|it| it.has_failed_run);
+        let has_crashed = state.fitness.services.values().any(|it| it.has_failed_run);
         if has_changed && (self.has_begun_to_leave || has_crashed) {
-            voter.watch_outages(now);
-            self.consider_move(voter, now);
-            self.heartbeat_all_peers(voter, now);
-        } else if voter.activity.is_acting() && has_service_gone_down(old, &voter.fitness) {
-            self.heartbeat_all_peers(voter, now);
+            state.watch_outages(now);
+            self.consider_move(state, now);
+            self.heartbeat_all_peers(state, now);
+        } else if state.activity.is_acting() && has_service_gone_down(old, &state.fitness) {
+            self.heartbeat_all_peers(state, now);
         }
     }
 
     /// Plans a handover if this master should give up its term and no handover is under way.
-    pub(super) fn consider_move(&mut self, voter: &mut NodeState, now: Moment) {
+    pub(super) fn consider_move(&mut self, state: &mut NodeState, now: Moment) {
         // Only a master that runs its services, and has no uncommitted edit of cluster.yaml, may
         // begin a handover.
-        if !self.is_undecided() || !voter.activity.is_acting() || !self.is_settled() {
+        if !self.is_undecided() || !state.activity.is_acting() || !self.is_settled() {
             return;
         }
 
-        if let Some(reason) = self.reason_to_yield(voter, now) {
+        if let Some(reason) = self.reason_to_yield(state, now) {
             self.plan = Some(Plan::unasked(None, reason, now));
             return;
         }
 
-        voter.placement.next_step = None;
-        match self.placement(voter, now) {
+        state.placement.next_step = None;
+        match self.placement(state, now) {
             // This node remains master. If a service is down, record what the master plans to do
             // about it, so that it can be reported.
             Placement::Stay(next) => {
-                voter.placement.next_step = voter.is_any_service_down().then_some(next);
+                state.placement.next_step = state.is_any_service_down().then_some(next);
             }
             Placement::Failback(to) => {
                 let plan = Plan::unasked(Some(to), StopReason::Failback, now);
-                if !plan.yields_to_job(voter) {
+                if !plan.yields_to_job(state) {
                     self.plan = Some(plan);
                 }
             }
             Placement::Move(choices) => {
                 // The reason names the runner's present state. `has_begun_to_leave` is narrower: it
                 // is false if the runner was already leaving when this node was elected.
-                let is_leaving = voter.fitness.unfitness == Some(Unfitness::Leaving);
+                let is_leaving = state.fitness.unfitness == Some(Unfitness::Leaving);
                 let reason =
                     if is_leaving { StopReason::RunnerLeaving } else { StopReason::Unhealthy };
                 // `Retry` is a move to a node where the service has already failed. That is not
@@ -91,7 +91,7 @@ impl Master {
                     choices.iter().any(|it| matches!(it.prospect, Prospect::Retry { .. }));
                 self.plan = Some(Plan {
                     choices: Some(choices),
-                    assumes_no_job: has_retry && !voter.runs_job,
+                    assumes_no_job: has_retry && !state.runs_job,
                     ..Plan::unasked(None, reason, now)
                 });
             }
@@ -112,42 +112,42 @@ impl Master {
     /// - Its disk rejects writes, so it could not store its vote in a later election. If the disks
     ///   of all other nodes reject writes too, there is no successor. The master then carries on,
     ///   which it can do because heartbeats need no disk (R4).
-    fn reason_to_yield(&self, voter: &NodeState, now: Moment) -> Option<StopReason> {
-        let reason = if voter.is_on_standby() && voter.backoff_left(now).is_zero() {
+    fn reason_to_yield(&self, state: &NodeState, now: Moment) -> Option<StopReason> {
+        let reason = if state.is_on_standby() && state.backoff_left(now).is_zero() {
             StopReason::Standby
-        } else if !voter.is_storage_writable() && voter.moves_by_itself() {
+        } else if !state.is_storage_writable() && state.moves_by_itself() {
             StopReason::StorageFailed
         } else {
             return None;
         };
 
-        if !now.has_surely_reached(self.shortest_term_end(voter)) {
+        if !now.has_surely_reached(self.shortest_term_end(state)) {
             return None;
         }
-        let has_successor = self.handover_check(voter, now).best().is_some();
+        let has_successor = self.handover_check(state, now).best().is_some();
         has_successor.then_some(reason)
     }
 
     /// Decides whether mastership moves because of a failing workload or a failback.
-    fn placement(&self, voter: &NodeState, now: Moment) -> Placement {
-        let failback = self.due_failback(voter, now);
+    fn placement(&self, state: &NodeState, now: Moment) -> Placement {
+        let failback = self.due_failback(state, now);
         // There is nothing to decide if only operators may move mastership, or if this master is
         // fit and no failback is due.
-        if !voter.moves_by_itself() || (voter.fitness.is_fit() && failback.is_none()) {
+        if !state.moves_by_itself() || (state.fitness.is_fit() && failback.is_none()) {
             return Placement::Stay(NextStep::Stay);
         }
 
-        let candidates = self.handover_check(voter, now).available();
-        let mut facts = voter.facts(candidates, self.earliest_repair(voter), now);
+        let candidates = self.handover_check(state, now).available();
+        let mut facts = state.facts(candidates, self.earliest_repair(state), now);
         facts.failback = failback;
         placement::decide(&facts)
     }
 
     /// Returns a preferred node whose failback delay has expired and that could take over now.
-    fn due_failback(&self, voter: &NodeState, now: Moment) -> Option<NodeId> {
-        let check = self.handover_check(voter, now);
+    fn due_failback(&self, state: &NodeState, now: Moment) -> Option<NodeId> {
+        let check = self.handover_check(state, now);
         let due =
-            failback::pending(voter, now).into_iter().filter(|pending| pending.left.is_zero());
+            failback::pending(state, now).into_iter().filter(|pending| pending.left.is_zero());
         due.map(|pending| pending.to).find(|id| check.check(id).is_ok())
     }
 
@@ -160,14 +160,14 @@ impl Master {
     ///   caused by a fault (R182).
     /// - The services have already stopped (`is_undone`).
     /// - The service runner is exiting, and so stops the services anyway.
-    fn earliest_repair(&self, voter: &NodeState) -> Moment {
-        let is_broken = voter.fitness.unfitness == Some(Unfitness::Broken);
-        let is_new_fault = is_broken && !voter.was_fault_called_off;
-        let has_backoff = !is_new_fault && !voter.is_undone() && !self.has_begun_to_leave;
+    fn earliest_repair(&self, state: &NodeState) -> Moment {
+        let is_broken = state.fitness.unfitness == Some(Unfitness::Broken);
+        let is_new_fault = is_broken && !state.was_fault_called_off;
+        let has_backoff = !is_new_fault && !state.is_undone() && !self.has_begun_to_leave;
 
-        match voter.backoff_end() {
-            Some(end) if has_backoff => end.latest(self.shortest_term_end(voter)),
-            Some(_) | None => self.shortest_term_end(voter),
+        match state.backoff_end() {
+            Some(end) if has_backoff => end.latest(self.shortest_term_end(state)),
+            Some(_) | None => self.shortest_term_end(state),
         }
     }
 
@@ -176,11 +176,11 @@ impl Master {
     /// A new master keeps its role for at least twice `dead_after`, unless its service runner is
     /// exiting. An unhealthy master waits too. It was elected only because the other nodes were
     /// absent or had failed, so an immediate handover would not help.
-    fn shortest_term_end(&self, voter: &NodeState) -> Moment {
+    fn shortest_term_end(&self, state: &NodeState) -> Moment {
         if self.has_begun_to_leave {
             self.won_at
         } else {
-            self.won_at.after(voter.dead_after() * 2)
+            self.won_at.after(state.dead_after() * 2)
         }
     }
 }

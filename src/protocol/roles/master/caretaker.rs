@@ -25,38 +25,38 @@ impl Master {
     /// successor.
     pub(super) fn end_caretaking(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         now: Moment,
     ) -> Option<Transition> {
-        let incumbent = voter.other_incumbent()?.clone();
-        if voter.withdrawn.is_some() {
+        let incumbent = state.other_incumbent()?.clone();
+        if state.withdrawn.is_some() {
             // This node has withdrawn from the cluster. Such a node lets its lease expire instead
             // of releasing its term, even if it is only a monitoring caretaker (R101).
             return None;
         }
 
-        let reason = if voter.is_leaving {
+        let reason = if state.is_leaving {
             StopReason::Leaving
-        } else if voter.is_storage_failed() {
+        } else if state.is_storage_failed() {
             StopReason::StorageFailed
-        } else if self.is_asked_to_release || voter.is_asked_to_stand(now) {
+        } else if self.is_asked_to_release || state.is_asked_to_stand(now) {
             StopReason::TransferAsked
-        } else if self.is_incumbent_back(voter, &incumbent, now) {
+        } else if self.is_incumbent_back(state, &incumbent, now) {
             StopReason::Failback
         } else {
             return None;
         };
 
         let successor = if reason == StopReason::Failback { Some(incumbent) } else { None };
-        voter.event(Event::HandoverBegun { to: successor.clone(), reason });
-        Some(self.release(voter, successor, now))
+        state.event(Event::HandoverBegun { to: successor.clone(), reason });
+        Some(self.release(state, successor, now))
     }
 
     /// Whether `incumbent`, the last master that was allowed to run services, is reachable again
     /// and could win an election. To win, it must have this term's version of the configuration.
-    fn is_incumbent_back(&self, voter: &NodeState, incumbent: &NodeId, now: Moment) -> bool {
-        let position = voter.durable().accepted.position;
-        let Some(peer) = voter.peers.heard(incumbent, now, voter.dead_after()) else {
+    fn is_incumbent_back(&self, state: &NodeState, incumbent: &NodeId, now: Moment) -> bool {
+        let position = state.durable().accepted.position;
+        let Some(peer) = state.peers.heard(incumbent, now, state.dead_after()) else {
             return false;
         };
 

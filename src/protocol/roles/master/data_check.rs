@@ -39,33 +39,33 @@ impl Master {
     /// Compares the data positions once all programs have stopped. Depending on the result, the
     /// master keeps the successor, chooses another one, or cancels the handover. Returns a
     /// transition only if the handover is canceled.
-    pub(super) fn check_data(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+    pub(super) fn check_data(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.clone()?;
         let PlannedStop { reason, successor, .. } = stop.clone();
-        let max_lag = handover::lag_limit(voter, &reason);
+        let max_lag = handover::lag_limit(state, &reason);
 
         // The master has to compare its data with the successor's only if all of these hold:
         // - It has run the services, and so may have written data.
         // - The choice of the successor depends on how up to date the data is.
         // - It is not about to run for election again itself.
         let needs_check = self.has_acted
-            && (max_lag.is_some() || voter.elects_by_data())
-            && !stop.is_for_next_term(voter);
-        if !needs_check || !voter.keeps(Rule::SampleAfterStop) {
+            && (max_lag.is_some() || state.elects_by_data())
+            && !stop.is_for_next_term(state);
+        if !needs_check || !state.keeps(Rule::SampleAfterStop) {
             self.data_check.is_done = true;
         }
 
         // There is nothing to do if the comparison is complete or not needed, or if some program
         // has not stopped yet.
-        if self.data_check.is_done || voter.activity != Activity::Idle {
+        if self.data_check.is_done || state.activity != Activity::Idle {
             return None;
         }
 
         // Ask this node and the other voters to measure again how up to date their data is, and
         // wait for the results.
         let since = *self.data_check.stopped_at.get_or_insert(now);
-        voter.survey(since, now);
-        if !voter.is_surveyed(since, now) {
+        state.survey(since, now);
+        if !state.is_surveyed(since, now) {
             return None;
         }
 
@@ -79,24 +79,24 @@ impl Master {
         // Choose the best node whose data is recent enough. If there is none, wait a while for a
         // node to catch up.
         let mut successors = Vec::new();
-        if !self.data_check.is_named && voter.sampler.has_command {
-            successors = self.handover_check(voter, now).successors(stop.choices.as_deref(), None);
+        if !self.data_check.is_named && state.sampler.has_command {
+            successors = self.handover_check(state, now).successors(stop.choices.as_deref(), None);
         }
         successors.push(successor.clone());
         let chosen =
-            successors.into_iter().find(|id| voter.check_successor_data(id, max_lag, now).is_ok());
-        if chosen.is_none() && voter.may_catch_up(since, now) {
+            successors.into_iter().find(|id| state.check_successor_data(id, max_lag, now).is_ok());
+        if chosen.is_none() && state.may_catch_up(since, now) {
             return None;
         }
 
         self.data_check.is_done = true;
-        voter.report_positions(self.term.next().unwrap_or(self.term), now);
+        state.report_positions(self.term.next().unwrap_or(self.term), now);
 
         // Cancel the handover if the successor's data is too far behind, no other node can replace
         // it, and this kind of handover may be cancelled.
-        if let Err(why) = voter.check_successor_data(&successor, max_lag, now)
+        if let Err(why) = state.check_successor_data(&successor, max_lag, now)
             && chosen.is_none()
-            && stop.may_be_called_off(voter)
+            && stop.may_be_called_off(state)
         {
             // The successor's data was recent enough when the handover began, and fell behind only
             // while this master was stopping. Report that as `FellBehind` instead of `DataBehind`.
@@ -105,7 +105,7 @@ impl Master {
             } else {
                 why
             };
-            return Some(self.call_off(voter, stop, why, now));
+            return Some(self.call_off(state, stop, why, now));
         }
 
         // If `chosen` is `None`, the master releases its term without naming a successor.

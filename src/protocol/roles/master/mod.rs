@@ -18,8 +18,7 @@
 //!
 //! A master acts at most once per term (R30). To run the services again, it must win a new term.
 //!
-//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
-//! tests. Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 mod automatic_move;
 mod data_check;
@@ -33,7 +32,7 @@ use crate::data::durable::Document;
 use crate::data::edit::{EditOutcome, Rejection};
 use crate::data::effects::{ElectionTiming, Event, StopReason};
 use crate::data::membership::Membership;
-use crate::data::message::{AppendAck, HeartbeatAck, HeartbeatReply, VoteRefusal};
+use crate::data::message::{AppendAck, HeartbeatAck, VoteRefusal, VoterDecision};
 use crate::data::outlook::ExitRule;
 use crate::data::types::{Moment, NodeId, Term};
 use crate::mutant::Rule;
@@ -113,11 +112,11 @@ pub(crate) struct Master {
 impl Master {
     /// Takes up the master role after a won election. Stamps the cluster configuration with the new
     /// term (R18), and immediately sends it to all peers, along with a heartbeat.
-    pub(crate) fn begin(voter: &mut NodeState, election_win: ElectionWin, now: Moment) -> Self {
+    pub(crate) fn begin(state: &mut NodeState, election_win: ElectionWin, now: Moment) -> Self {
         let term = election_win.term;
-        voter.master_of = Some((term, voter.me.clone()));
+        state.master_of = Some((term, state.me.clone()));
         if !election_win.is_caretaker {
-            voter.note_incumbent(&voter.me.clone());
+            state.note_incumbent(&state.me.clone());
         }
 
         let mut master = Self {
@@ -128,7 +127,7 @@ impl Master {
             has_acted: false,
             has_begun_to_leave: false,
             lease_renewal: LeaseRenewal::new(term, now),
-            replication: Replication::begin(voter, term),
+            replication: Replication::begin(state, term),
             fresh_after: now,
             plan: None,
             planned_stop: None,
@@ -137,8 +136,8 @@ impl Master {
             data_check: DataCheck::default(),
         };
 
-        master.lease_renewal.send_heartbeats(voter, now);
-        master.replication.push_to_all(voter, now);
+        master.lease_renewal.send_heartbeats(state, now);
+        master.replication.push_to_all(state, now);
         master
     }
 
@@ -151,28 +150,28 @@ impl Master {
     ///   deadline is extended.
     /// - A pending edit is committed before `suspend` and `move_above_configured_term` run, so that
     ///   they see the edit at once.
-    pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
-        if let Some(transition) = self.check_expired_lease(voter, now) {
+    pub(crate) fn advance(&mut self, state: &mut NodeState, now: Moment) -> Transition {
+        if let Some(transition) = self.check_expired_lease(state, now) {
             return transition;
         }
-        if let Some(transition) = self.end_caretaking(voter, now) {
+        if let Some(transition) = self.end_caretaking(state, now) {
             return transition;
         }
 
         // A passive master holds the lease but is not supposed to run services. Keep resetting
         // `ready_since`, so that it does not step down for failing to start them.
-        if is_passive(voter) && self.lease_left(voter, now).is_some() {
+        if is_passive(state) && self.lease_left(state, now).is_some() {
             self.ready_since = now;
         }
 
         // Begin to stop if necessary, and complete a stop that is under way.
         if self.planned_stop.is_none() {
-            self.end_if_unable(voter, now);
+            self.end_if_unable(state, now);
         }
-        if let Some(transition) = self.check_data(voter, now) {
+        if let Some(transition) = self.check_data(state, now) {
             return transition;
         }
-        if let Some(transition) = self.finish(voter, now) {
+        if let Some(transition) = self.finish(state, now) {
             return transition;
         }
 
@@ -180,59 +179,59 @@ impl Master {
         // cannot release its term while that process lives, so further renewals could block the
         // cluster forever. Once the lease has expired, another node takes over as it would after a
         // crash.
-        let should_renew = !voter.activity.is_overdue();
-        let has_committed_edit = self.replication.count_commit(voter);
+        let should_renew = !state.activity.is_overdue();
+        let has_committed_edit = self.replication.count_commit(state);
         if has_committed_edit && should_renew {
             // The heartbeat informs the peers of the commit.
-            self.lease_renewal.send_heartbeats(voter, now);
+            self.lease_renewal.send_heartbeats(state, now);
         }
 
         // The committed configuration may require this term to end.
-        if let Some(transition) = self.move_above_configured_term(voter, now) {
+        if let Some(transition) = self.move_above_configured_term(state, now) {
             return transition;
         }
-        if let Some(transition) = self.suspend(voter, now) {
+        if let Some(transition) = self.suspend(state, now) {
             return transition;
         }
 
         if self.lease_renewal.is_due(now) {
             if should_renew {
-                self.lease_renewal.send_heartbeats(voter, now);
+                self.lease_renewal.send_heartbeats(state, now);
             } else {
-                self.lease_renewal.skip_heartbeat(voter, now);
+                self.lease_renewal.skip_heartbeat(state, now);
             }
-            self.consider_move(voter, now);
+            self.consider_move(state, now);
         }
 
         // Start the services, or let them run for as long as the renewed lease allows.
-        if let Some(until) = self.lease_renewal.acting_until(voter) {
-            if voter.activity == Activity::Idle && self.may_start_acting(voter, now) {
-                self.start_acting_until(voter, until, now);
+        if let Some(until) = self.lease_renewal.acting_until(state) {
+            if state.activity == Activity::Idle && self.may_start_acting(state, now) {
+                self.start_acting_until(state, until, now);
             }
-            voter.extend_acting(until);
+            state.extend_acting(until);
         }
 
         // `drain` extends the kill deadline if the programs need longer to stop. `finish` ends the
         // term if they have already stopped.
-        self.drain(voter, now);
-        self.finish(voter, now).unwrap_or(Transition::Stay)
+        self.drain(state, now);
+        self.finish(state, now).unwrap_or(Transition::Stay)
     }
 
     /// Begins to end this mastership if this node cannot continue, or if so many voters are
     /// shutting down that no majority would remain.
-    fn end_if_unable(&mut self, voter: &mut NodeState, now: Moment) {
-        if voter.withdrawn.is_some() {
-            self.leave(voter, StopReason::Withdrawn, now);
-        } else if voter.is_storage_failed() {
-            self.leave(voter, StopReason::StorageFailed, now);
-        } else if self.has_acted_in_term(voter) && voter.activity == Activity::Idle {
+    fn end_if_unable(&mut self, state: &mut NodeState, now: Moment) {
+        if state.withdrawn.is_some() {
+            self.leave(state, StopReason::Withdrawn, now);
+        } else if state.is_storage_failed() {
+            self.leave(state, StopReason::StorageFailed, now);
+        } else if self.has_acted_in_term(state) && state.activity == Activity::Idle {
             // The services have stopped, and may not start a second time in this term (R30).
-            self.leave(voter, StopReason::ActivityEnded, now);
-        } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
+            self.leave(state, StopReason::ActivityEnded, now);
+        } else if state.exit_rule(now) == Some(ExitRule::Wait) {
             // So many voters are shutting down that no majority would remain. They delay their exit
             // until this master has stopped, so stop now (R168).
             let plan = Plan::unasked(None, StopReason::VotersLeaving, now);
-            self.hand_over(voter, plan, None, now);
+            self.hand_over(state, plan, None, now);
         }
     }
 
@@ -240,47 +239,47 @@ impl Master {
     /// services in time after its election (R16). Returns `None` if the node remains master.
     pub(crate) fn check_expired_lease(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         now: Moment,
     ) -> Option<Transition> {
         // `acting_until` is the end of the lease minus the time that is reserved for stopping.
-        let is_lease_running_out = voter.activity != Activity::Idle
+        let is_lease_running_out = state.activity != Activity::Idle
             && self
                 .lease_renewal
-                .acting_until(voter)
-                .is_none_or(|until| lease_renewal::is_over(voter, until, now));
+                .acting_until(state)
+                .is_none_or(|until| lease_renewal::is_over(state, until, now));
 
-        if voter.activity.is_acting() && is_lease_running_out {
+        if state.activity.is_acting() && is_lease_running_out {
             // Stop now, and kill early enough that all processes are dead when the lease ends
             // (R31).
-            let timing = voter.timing();
-            let end = self.lease_renewal.lease_end(voter).unwrap_or(now);
+            let timing = state.timing();
+            let end = self.lease_renewal.lease_end(state).unwrap_or(now);
             let kill = end.before(timing.kill() + timing.margin());
-            voter.stop_acting(StopReason::LeaseRanOut, kill, now);
+            state.stop_acting(StopReason::LeaseRanOut, kill, now);
             return Some(Transition::Follow(StandDelay::from(now)));
         }
 
-        if voter.activity.is_stopping() && is_lease_running_out {
+        if state.activity.is_stopping() && is_lease_running_out {
             // The lease ran out before this master could finish stopping and release its term. If
             // it had chosen a successor, stay out of elections for `dead_after`, so that the
             // successor can run first.
             let has_successor = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
-            let floor = if has_successor { now.after(voter.dead_after()) } else { now };
+            let floor = if has_successor { now.after(state.dead_after()) } else { now };
             return Some(Transition::Follow(StandDelay::from(floor)));
         }
 
         // A winner that has not started the services within `dead_after` steps down (R16).
-        let limit = self.ready_since.after(voter.dead_after());
+        let limit = self.ready_since.after(state.dead_after());
         let is_late = !self.has_acted && now.has_surely_reached(limit);
-        if is_late && voter.keeps(Rule::CheckQuorumForWinner) {
-            voter.event(Event::Demoted { term: self.term, reason: StopReason::NeverActivated });
-            let pause = voter.rng.span_below(voter.dead_after());
+        if is_late && state.keeps(Rule::CheckQuorumForWinner) {
+            state.event(Event::Demoted { term: self.term, reason: StopReason::NeverActivated });
+            let pause = state.rng.span_below(state.dead_after());
             let failed_elections =
                 self.election_win.failed_elections.saturating_add(NEVER_ACTED_PENALTY);
             // This node has failed to start the services, so give another node the chance to win.
             // The voters' promises to this node block such an election for up to `dead_after`. Wait
             // at least that long before running again.
-            let floor = now.after(voter.dead_after()).after(pause);
+            let floor = now.after(state.dead_after()).after(pause);
             return Some(Transition::Follow(StandDelay {
                 floor,
                 failed_elections,
@@ -292,64 +291,64 @@ impl Master {
     }
 
     /// Whether all conditions for starting the services are met (R30).
-    fn may_start_acting(&self, voter: &NodeState, now: Moment) -> bool {
-        let reserve = voter.timing().activation_reserve();
-        let is_lease_long_enough = self.lease_left(voter, now).is_some_and(|left| left >= reserve)
-            || !voter.keeps(Rule::ActivationReserve);
-        let newest_answered = self.lease_renewal.newest_answered(voter);
+    fn may_start_acting(&self, state: &NodeState, now: Moment) -> bool {
+        let reserve = state.timing().activation_reserve();
+        let is_lease_long_enough = self.lease_left(state, now).is_some_and(|left| left >= reserve)
+            || !state.keeps(Rule::ActivationReserve);
+        let newest_answered = self.lease_renewal.newest_answered(state);
         let is_lease_fresh =
             newest_answered.is_some_and(|sent| sent.has_surely_reached(self.fresh_after));
         let has_committed_in_term =
-            self.replication.is_established() || !voter.keeps(Rule::CommitBeforeActing);
-        let is_caretaker = voter.other_incumbent().is_some() && voter.keeps(Rule::CaretakerIdle);
-        let is_suspended = voter.is_suspended() && voter.keeps(Rule::SuspendedStays);
+            self.replication.is_established() || !state.keeps(Rule::CommitBeforeActing);
+        let is_caretaker = state.other_incumbent().is_some() && state.keeps(Rule::CaretakerIdle);
+        let is_suspended = state.is_suspended() && state.keeps(Rule::SuspendedStays);
 
         has_committed_in_term
             && is_lease_long_enough
             && is_lease_fresh
-            && !self.has_acted_in_term(voter)
+            && !self.has_acted_in_term(state)
             && !is_caretaker
             && !is_suspended
             && self.planned_stop.is_none()
-            && !voter.is_leaving
-            && !voter.is_storage_failed()
+            && !state.is_leaving
+            && !state.is_storage_failed()
     }
 
     /// Whether this node has already started the services in this term. It may do so only once
     /// (R30).
-    fn has_acted_in_term(&self, voter: &NodeState) -> bool {
-        self.has_acted && voter.keeps(Rule::OneActivation)
+    fn has_acted_in_term(&self, state: &NodeState) -> bool {
+        self.has_acted && state.keeps(Rule::OneActivation)
     }
 
     /// Starts the services with permission to run until `until`, and announces this to the peers.
-    fn start_acting_until(&mut self, voter: &mut NodeState, until: Moment, now: Moment) {
+    fn start_acting_until(&mut self, state: &mut NodeState, until: Moment, now: Moment) {
         self.has_acted = true;
-        voter.fault = None;
-        voter.has_given_up = false;
-        voter.start_acting(self.term, until);
-        if voter.is_asked_to_stand(now) {
-            voter.note_move(self.term, now);
+        state.fault = None;
+        state.has_given_up = false;
+        state.start_acting(self.term, until);
+        if state.is_asked_to_stand(now) {
+            state.note_move(self.term, now);
         }
 
         let ElectionWin { detect, vote, .. } = self.election_win;
         let election_timing =
             ElectionTiming { detect, vote, commit: now.held_since(self.ready_since) };
-        voter.event(Event::Elected { term: self.term, election_timing });
-        self.lease_renewal.send_heartbeats(voter, now);
+        state.event(Event::Elected { term: self.term, election_timing });
+        self.lease_renewal.send_heartbeats(state, now);
     }
 
     /// Prevents the services from starting until a majority has acknowledged a new heartbeat (R21).
     /// Called when the clocks or the scheduling have proved unreliable.
-    pub(crate) fn require_fresh_lease(&mut self, voter: &mut NodeState, now: Moment) {
+    pub(crate) fn require_fresh_lease(&mut self, state: &mut NodeState, now: Moment) {
         self.fresh_after = now;
-        self.lease_renewal.send_heartbeats(voter, now);
+        self.lease_renewal.send_heartbeats(state, now);
     }
 
     /// Adds the times at which this master has to wake up to `next_deadline`.
-    pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {
-        self.lease_renewal.add_deadlines(voter, next_deadline);
-        if !self.has_acted && voter.keeps(Rule::CheckQuorumForWinner) {
-            next_deadline.waits_until(self.ready_since.after(voter.dead_after()));
+    pub(crate) fn add_deadlines(&self, state: &NodeState, next_deadline: &mut NextDeadline) {
+        self.lease_renewal.add_deadlines(state, next_deadline);
+        if !self.has_acted && state.keeps(Rule::CheckQuorumForWinner) {
+            next_deadline.waits_until(self.ready_since.after(state.dead_after()));
         }
     }
 
@@ -365,29 +364,29 @@ impl Master {
     }
 
     /// The remaining time of the lease, or `None` if it has ended.
-    pub(crate) fn lease_left(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
-        self.lease_renewal.lease_left(voter, now)
+    pub(crate) fn lease_left(&self, state: &NodeState, now: Moment) -> Option<Duration> {
+        self.lease_renewal.lease_left(state, now)
     }
 
     /// Returns the time until which this master holds the lease, whether or not it runs services
     /// (N9). A master without services counts as the holder only once it has committed the
     /// configuration in this term.
-    pub(crate) fn held_until(&self, voter: &NodeState) -> Option<Moment> {
-        match voter.activity {
+    pub(crate) fn held_until(&self, state: &NodeState) -> Option<Moment> {
+        match state.activity {
             Activity::Acting { until, .. } => Some(until),
             // The node holds the lease without running services. Either it is a caretaker, which
             // only keeps monitoring alive, or all services are stopped for maintenance.
-            Activity::Idle if is_passive(voter) && self.replication.is_established() => {
+            Activity::Idle if is_passive(state) && self.replication.is_established() => {
                 if self.has_planned_stop() {
                     return None;
                 }
-                self.lease_renewal.acting_until(voter)
+                self.lease_renewal.acting_until(state)
             }
             // The node keeps renewing its lease during a slow planned stop (R83).
             Activity::Stopping { is_overdue: false, .. }
                 if self.planned_stop.as_ref().is_some_and(PlannedStop::is_draining) =>
             {
-                self.lease_renewal.acting_until(voter)
+                self.lease_renewal.acting_until(state)
             }
             Activity::Idle | Activity::Stopping { .. } => None,
         }
@@ -396,43 +395,43 @@ impl Master {
     /// Returns the state needed to decide on an edit after which the cluster would have `members`.
     pub(crate) fn master_context(
         &self,
-        voter: &NodeState,
+        state: &NodeState,
         members: &Membership,
     ) -> MasterContext<'_> {
         MasterContext {
             term: self.term,
             is_settled: self.is_settled(),
             is_ending: self.has_planned_stop(),
-            round_trip: voter.round_trip_under(members),
-            lease_end: self.lease_renewal.lease_end_after(voter, members),
+            round_trip: state.round_trip_under(members),
+            lease_end: self.lease_renewal.lease_end_after(state, members),
             replication: &self.replication,
         }
     }
 
     /// Sends an extra heartbeat to a peer that has just connected.
-    pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
-        self.lease_renewal.heartbeat_new_peer(voter, to, now);
+    pub(crate) fn heartbeat_new_peer(&mut self, state: &mut NodeState, to: &NodeId, now: Moment) {
+        self.lease_renewal.heartbeat_new_peer(state, to, now);
     }
 
     /// Sends an extra heartbeat to every peer, to get up-to-date replies.
-    pub(crate) fn heartbeat_all_peers(&mut self, voter: &mut NodeState, now: Moment) {
-        self.lease_renewal.send_heartbeats(voter, now);
+    pub(crate) fn heartbeat_all_peers(&mut self, state: &mut NodeState, now: Moment) {
+        self.lease_renewal.send_heartbeats(state, now);
     }
 
     /// Applies the verdict on a configuration edit. An approved configuration is accepted and sent
     /// to the peers. A rejection is reported to `asker`.
     pub(crate) fn decide_edit(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         asker: EditOrigin,
         verdict: Result<Document, Rejection>,
         now: Moment,
     ) {
         match verdict {
-            Ok(document) => voter.disk_state.accept(document),
+            Ok(document) => state.disk_state.accept(document),
             Err(why) => {
                 let outcome = EditOutcome::Rejected(why);
-                return self.replication.edit_tracker.decide(voter, asker, outcome);
+                return self.replication.edit_tracker.decide(state, asker, outcome);
             }
         }
 
@@ -443,9 +442,9 @@ impl Master {
             stop.has_attached = true;
         }
 
-        self.replication.replace(voter, asker);
-        self.lease_renewal.send_heartbeats(voter, now);
-        self.replication.push_to_all(voter, now);
+        self.replication.replace(state, asker);
+        self.lease_renewal.send_heartbeats(state, now);
+        self.replication.push_to_all(state, now);
     }
 
     /// Returns the tracker of the configuration edits that were requested from this master.
@@ -455,8 +454,8 @@ impl Master {
 
     /// Reports the outcome of the pending edit as unknown, because this mastership ends. The next
     /// master may still commit the edit (R43).
-    pub(crate) fn abandon_edit(&mut self, voter: &mut NodeState) {
-        self.replication.edit_tracker.close(voter, EditOutcome::Unknown);
+    pub(crate) fn abandon_edit(&mut self, state: &mut NodeState) {
+        self.replication.edit_tracker.close(state, EditOutcome::Unknown);
     }
 
     pub(crate) fn has_planned_stop(&self) -> bool {
@@ -466,11 +465,11 @@ impl Master {
     /// Returns a helper that checks which peers could take over from this master.
     pub(crate) fn handover_check<'a>(
         &'a self,
-        voter: &'a NodeState,
+        state: &'a NodeState,
         now: Moment,
     ) -> HandoverCheck<'a> {
         HandoverCheck {
-            voter,
+            state,
             lease: &self.lease_renewal.lease,
             replication: &self.replication,
             now,
@@ -482,50 +481,50 @@ impl Master {
     /// Handles a voter's reply to a heartbeat, which grants or refuses its promise (R17, R25).
     pub(crate) fn on_heartbeat_ack(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         ack: &HeartbeatAck,
         now: Moment,
     ) -> Transition {
-        if ack.term != self.term && voter.keeps(Rule::LeaseOfOwnTerm) {
+        if ack.term != self.term && state.keeps(Rule::LeaseOfOwnTerm) {
             return Transition::Stay;
         }
 
         match &ack.verdict {
-            HeartbeatReply::Granted => {
-                self.lease_renewal.supported(voter, from, ack, now);
-                self.replication.push_if_missing(voter, from, ack, now);
+            VoterDecision::Granted => {
+                self.lease_renewal.supported(state, from, ack, now);
+                self.replication.push_if_missing(state, from, ack, now);
             }
-            HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine }) if *mine > self.term => {
+            VoterDecision::Refused(VoteRefusal::StaleTerm { mine }) if *mine > self.term => {
                 // The peer is in a later term. That can make the master step down, but only if
                 // cluster.yaml lists the peer as a voter, with the disk id that the peer reports
                 // (P10).
-                if voter.is_voter_with_disk(from, ack.presence.storage) {
-                    return self.on_later_term(voter, from, *mine, now);
+                if state.is_voter_with_disk(from, ack.presence.storage) {
+                    return self.on_later_term(state, from, *mine, now);
                 }
             }
-            HeartbeatReply::Refused(_) => {}
+            VoterDecision::Refused(_) => {}
         }
 
-        self.advance(voter, now)
+        self.advance(state, now)
     }
 
     /// Handles a peer's acknowledgement that it has stored the configuration on disk.
     pub(crate) fn on_append_ack(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         ack: &AppendAck,
         now: Moment,
     ) -> Transition {
-        self.replication.count(voter, from, ack);
-        self.advance(voter, now)
+        self.replication.count(state, from, ack);
+        self.advance(state, now)
     }
 }
 
 /// Whether this node, as master, should hold the lease without running services. That is the case
 /// while all services are stopped for maintenance (R77). It is also the case if the node is a
 /// caretaker, which only keeps monitoring alive while the real master is lost (N9).
-fn is_passive(voter: &NodeState) -> bool {
-    voter.is_suspended() || voter.other_incumbent().is_some()
+fn is_passive(state: &NodeState) -> bool {
+    state.is_suspended() || state.other_incumbent().is_some()
 }

@@ -2,8 +2,7 @@
 //! is in a later term (R17), cluster.yaml demands a higher term, or a maintenance stops all
 //! services (R77).
 //!
-//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
-//! tests. Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use super::Master;
 use crate::data::effects::{Alarm, StopReason};
@@ -20,31 +19,31 @@ impl Master {
     /// without that voter's support.
     pub(super) fn on_later_term(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         term: Term,
         now: Moment,
     ) -> Transition {
         // Ignore a term that is implausibly far ahead.
-        if voter.durable().highest_term().is_jump_to(term) {
-            voter.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
+        if state.durable().highest_term().is_jump_to(term) {
+            state.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
             return Transition::Stay;
         }
 
-        if self.planned_stop.is_some() || !self.decide_to_step_down_for(voter, from, term, now) {
+        if self.planned_stop.is_some() || !self.decide_to_step_down_for(state, from, term, now) {
             return Transition::Stay;
         }
 
         // Nothing runs on this node, so it can run for election again at once.
-        if voter.activity == Activity::Idle {
-            voter.disk_state.adopt_term(term);
+        if state.activity == Activity::Idle {
+            state.disk_state.adopt_term(term);
             return self.stand_again(now);
         }
 
         // The later term can only be adopted once everything on this node has stopped.
-        voter.pending_term = Some(term);
+        state.pending_term = Some(term);
         let reason = StopReason::HigherTerm { voter: from.clone(), term };
-        self.stop_for_next_term(voter, reason, now).unwrap_or(Transition::Stay)
+        self.stop_for_next_term(state, reason, now).unwrap_or(Transition::Stay)
     }
 
     /// Decides whether this master steps down because the voter `from` is in the later `term`
@@ -56,14 +55,14 @@ impl Master {
     /// yet.
     fn decide_to_step_down_for(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         from: &NodeId,
         term: Term,
         now: Moment,
     ) -> bool {
-        let is_leading = self.has_acted && self.lease_left(voter, now).is_some();
-        let pause = if is_leading { DISRUPTION_INTERVAL } else { voter.dead_after() };
-        voter.try_admit_disruption(from, term, pause, now) || !voter.keeps(Rule::DisruptionLimit)
+        let is_leading = self.has_acted && self.lease_left(state, now).is_some();
+        let pause = if is_leading { DISRUPTION_INTERVAL } else { state.dead_after() };
+        state.try_admit_disruption(from, term, pause, now) || !state.keeps(Rule::DisruptionLimit)
     }
 
     /// Ends this mastership if its term is at or below the `term` setting in cluster.yaml. This
@@ -74,17 +73,17 @@ impl Master {
     /// may have seen.
     pub(super) fn move_above_configured_term(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         now: Moment,
     ) -> Option<Transition> {
-        let configured = voter.durable().committed.config.term;
-        let is_above = self.term > configured || !voter.keeps(Rule::TermAboveNamed);
+        let configured = state.durable().committed.config.term;
+        let is_above = self.term > configured || !state.keeps(Rule::TermAboveNamed);
         if is_above || self.planned_stop.is_some() || !self.is_settled() {
             return None;
         }
 
-        let reason = StopReason::HigherTerm { voter: voter.me.clone(), term: configured };
-        self.stop_for_next_term(voter, reason, now)
+        let reason = StopReason::HigherTerm { voter: state.me.clone(), term: configured };
+        self.stop_for_next_term(state, reason, now)
     }
 
     /// Ends this mastership if maintenance mode requires all services to stop (R77).
@@ -92,12 +91,12 @@ impl Master {
     /// This node then immediately runs for election again, and in the new term only handles
     /// configuration edits. While its processes are stopping, no other node can take over: the
     /// voters have promised not to vote for anyone else.
-    pub(super) fn suspend(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        let is_due = voter.is_suspended() && voter.keeps(Rule::SuspendedStays);
-        if !is_due || !voter.activity.is_acting() || self.planned_stop.is_some() {
+    pub(super) fn suspend(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
+        let is_due = state.is_suspended() && state.keeps(Rule::SuspendedStays);
+        if !is_due || !state.activity.is_acting() || self.planned_stop.is_some() {
             return None;
         }
 
-        self.stop_for_next_term(voter, StopReason::Suspended, now)
+        self.stop_for_next_term(state, StopReason::Suspended, now)
     }
 }

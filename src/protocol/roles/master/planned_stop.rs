@@ -16,7 +16,7 @@
 //!
 //! | waits until | state | limit |
 //! |---|---|---|
-//! | all processes are dead (R37) | `voter.activity` | the lease |
+//! | all processes are dead (R37) | `state.activity` | the lease |
 //! | the data positions are compared (R97) | `Master::data_check` | see the module `data_check` |
 //! | the end of the term is committed (R169) | `awaits_record` | `dead_after / 2` |
 //! | the successor has the latest attachment (N9) | `awaits_attachment` | twice `reply_time` |
@@ -32,8 +32,7 @@
 //! | not `may_release_to` the successor (R85) | called off if `may_be_called_off` or `leaves_service_behind` |
 //! | otherwise | released to the successor |
 //!
-//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
-//! tests. Read it as `true`.
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::vec::Vec;
 
@@ -123,9 +122,9 @@ enum EndKind {
 }
 
 impl EndKind {
-    fn of(reason: &StopReason, voter: &NodeState) -> Self {
+    fn of(reason: &StopReason, state: &NodeState) -> Self {
         match reason {
-            StopReason::Unhealthy | StopReason::RunnerLeaving => Self::of_unfit(voter),
+            StopReason::Unhealthy | StopReason::RunnerLeaving => Self::of_unfit(state),
             StopReason::TransferAsked
             | StopReason::StepDownAsked
             | StopReason::Failback
@@ -149,9 +148,9 @@ impl EndKind {
     /// Classifies the stop of a master that cannot run the services properly. The stop is a `Fault`
     /// only if the whole node is broken. It is `Optional` if individual services fail or the
     /// service runner is exiting (R178).
-    fn of_unfit(voter: &NodeState) -> Self {
-        let is_broken = voter.fitness.unfitness == Some(Unfitness::Broken);
-        if is_broken || !voter.keeps(Rule::UnfitEndIsPlanned) {
+    fn of_unfit(state: &NodeState) -> Self {
+        let is_broken = state.fitness.unfitness == Some(Unfitness::Broken);
+        if is_broken || !state.keeps(Rule::UnfitEndIsPlanned) {
             Self::Fault
         } else {
             Self::Optional
@@ -160,10 +159,10 @@ impl EndKind {
 }
 
 impl PlannedStop {
-    fn new(plan: Plan, successor: Option<NodeId>, voter: &NodeState, now: Moment) -> Self {
+    fn new(plan: Plan, successor: Option<NodeId>, state: &NodeState, now: Moment) -> Self {
         let Plan { to, choices, reason, is_forced, asker, .. } = plan;
         Self {
-            kind: EndKind::of(&reason, voter),
+            kind: EndKind::of(&reason, state),
             reason,
             successor,
             is_named: to.is_some(),
@@ -190,13 +189,13 @@ impl PlannedStop {
     }
 
     /// Whether this node runs for election again after the stop, instead of releasing its term.
-    pub(super) fn is_for_next_term(&self, voter: &NodeState) -> bool {
-        self.kind == EndKind::NextTerm && !voter.is_leaving
+    pub(super) fn is_for_next_term(&self, state: &NodeState) -> bool {
+        self.kind == EndKind::NextTerm && !state.is_leaving
     }
 
     /// Whether this node may cancel the handover and remain master.
-    pub(super) fn may_be_called_off(&self, voter: &NodeState) -> bool {
-        self.kind == EndKind::Optional && voter.is_able()
+    pub(super) fn may_be_called_off(&self, state: &NodeState) -> bool {
+        self.kind == EndKind::Optional && state.is_able()
     }
 
     /// Whether this master has a fault but should stay master anyway, because its cleanup has
@@ -204,28 +203,28 @@ impl PlannedStop {
     ///
     /// To stay master, it has to win the next election. The result is false if it cannot win, for
     /// example because its disk has stalled.
-    fn leaves_service_behind(&self, voter: &NodeState) -> bool {
-        let has_failed_cleanup = voter.undo.state.failed_term().is_some()
-            || voter.fitness.services.values().any(|service| service.awaits_stop);
-        let can_remain_master = self.reason != StopReason::StalledStorage && voter.is_able();
+    fn leaves_service_behind(&self, state: &NodeState) -> bool {
+        let has_failed_cleanup = state.undo.state.failed_term().is_some()
+            || state.fitness.services.values().any(|service| service.awaits_stop);
+        let can_remain_master = self.reason != StopReason::StalledStorage && state.is_able();
 
         self.kind == EndKind::Fault
             && has_failed_cleanup
             && can_remain_master
-            && voter.keeps(Rule::FaultKeepsService)
+            && state.keeps(Rule::FaultKeepsService)
     }
 
     /// Whether it is acceptable to release the term to `successor`: this node has cleaned up, the
     /// successor will fence it, or an operator has forced the handover (R85).
-    fn may_release_to(&self, successor: &NodeId, voter: &NodeState) -> bool {
-        let is_acceptable = voter.is_undone() || voter.is_fenced_by(successor) || self.is_forced;
-        is_acceptable || !voter.keeps(Rule::CallOffNotUndone)
+    fn may_release_to(&self, successor: &NodeId, state: &NodeState) -> bool {
+        let is_acceptable = state.is_undone() || state.is_fenced_by(successor) || self.is_forced;
+        is_acceptable || !state.keeps(Rule::CallOffNotUndone)
     }
 
     /// Whether the `chosen` successor can still take over. Failing services on that node are
     /// ignored if automatic placement or an operator chose the node in spite of them (R177).
     fn is_still_ready(&self, chosen: &NodeId, check: &HandoverCheck<'_>) -> bool {
-        let is_retry = self.is_named && check.voter.may_retry_on(chosen);
+        let is_retry = self.is_named && check.state.may_retry_on(chosen);
         if self.choices.is_some() || is_retry {
             check.check_apart_from_failures(chosen, None).is_ok()
         } else {
@@ -240,23 +239,23 @@ impl PlannedStop {
     ///   (`StopLimit::All`). Services and hooks keep their normal stop time.
     /// - Otherwise, if a service is down, only jobs are killed early.
     /// - Otherwise nothing is killed early, and the result is `None`.
-    fn early_kill_limit(&self, voter: &NodeState) -> Option<StopLimit> {
-        let allowed = FAULT_STOP_MAX.max(voter.timing().stop());
+    fn early_kill_limit(&self, state: &NodeState) -> Option<StopLimit> {
+        let allowed = FAULT_STOP_MAX.max(state.timing().stop());
         let limit = if self.kind == EndKind::Fault {
             StopLimit::All(self.began.after(allowed))
         } else {
             StopLimit::Jobs(self.down_since?.after(allowed))
         };
-        if voter.keeps(Rule::FaultEndsSoon) { Some(limit) } else { None }
+        if state.keeps(Rule::FaultEndsSoon) { Some(limit) } else { None }
     }
 
     /// Whether a running program or hook needs longer than `timing.stop` to stop, and this kind of
     /// stop allows that.
-    fn is_slow(&self, voter: &NodeState) -> bool {
-        voter.activity.is_acting()
-            && voter.stop_time > voter.timing().stop()
+    fn is_slow(&self, state: &NodeState) -> bool {
+        state.activity.is_acting()
+            && state.stop_time > state.timing().stop()
             && self.kind != EndKind::Emergency
-            && voter.keeps(Rule::PlannedEndWaits)
+            && state.keeps(Rule::PlannedEndWaits)
     }
 }
 
@@ -265,66 +264,66 @@ impl Master {
     /// one (R37). This node never runs the services again in this term (R32).
     pub(crate) fn hand_over(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         plan: Plan,
         successor: Option<NodeId>,
         now: Moment,
     ) {
-        voter.event(Event::HandoverBegun { to: successor.clone(), reason: plan.reason.clone() });
-        self.note_handover(voter, &plan.reason, successor.as_ref(), now);
+        state.event(Event::HandoverBegun { to: successor.clone(), reason: plan.reason.clone() });
+        self.note_handover(state, &plan.reason, successor.as_ref(), now);
 
         self.is_forced = plan.is_forced;
-        let stop = PlannedStop::new(plan, successor, voter, now);
-        self.begin_to_stop(voter, stop, now);
+        let stop = PlannedStop::new(plan, successor, state, now);
+        self.begin_to_stop(state, stop, now);
     }
 
     /// Records what kind of handover begins: one that an operator requested, a failback, or a move
     /// away from a failure. Later decisions on failbacks and automatic moves depend on that.
     fn note_handover(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         reason: &StopReason,
         successor: Option<&NodeId>,
         now: Moment,
     ) {
         let next_term = self.term.next().unwrap_or(self.term);
         if reason.moves_by_hand() {
-            voter.note_move(next_term, now);
+            state.note_move(next_term, now);
         }
-        voter.count_failback(next_term, reason);
+        state.count_failback(next_term, reason);
         if let Some(successor) = successor
             && reason.is_repair()
         {
-            voter.begin_attempt(successor.clone(), now);
+            state.begin_attempt(successor.clone(), now);
         }
 
         // Remember if a hook or a program has failed on this node recently. Mastership then does
         // not automatically move back to this node (R41).
-        voter.has_given_up |= voter.may_programs_fail(now);
+        state.has_given_up |= state.may_programs_fail(now);
     }
 
     /// Begins to end this mastership, in favour of the best successor if there is one.
     ///
     /// If automatic failover is off, a master that stops because of a fault names no successor. It
     /// becomes master again as soon as it can.
-    pub(crate) fn leave(&mut self, voter: &mut NodeState, reason: StopReason, now: Moment) {
-        let successor = self.successor_if_movable(voter, &reason, now);
-        self.hand_over(voter, Plan::unasked(None, reason, now), successor, now);
+    pub(crate) fn leave(&mut self, state: &mut NodeState, reason: StopReason, now: Moment) {
+        let successor = self.successor_if_movable(state, &reason, now);
+        self.hand_over(state, Plan::unasked(None, reason, now), successor, now);
     }
 
     /// Returns the best available successor for a master that has to stop in any case, or `None` if
     /// mastership must not move for this `reason`.
     fn successor_if_movable(
         &self,
-        voter: &NodeState,
+        state: &NodeState,
         reason: &StopReason,
         now: Moment,
     ) -> Option<NodeId> {
-        let may_move = *reason == StopReason::Leaving || voter.moves_by_itself();
-        if !may_move || voter.keeps_term_unreleased() {
+        let may_move = *reason == StopReason::Leaving || state.moves_by_itself();
+        if !may_move || state.keeps_term_unreleased() {
             return None;
         }
-        self.handover_check(voter, now).last_resort()
+        self.handover_check(state, now).last_resort()
     }
 
     /// Stops the services so that this node can run for election in a later term. No other node can
@@ -335,13 +334,13 @@ impl Master {
     /// renewing those promises. The result is then `None`.
     pub(super) fn stop_for_next_term(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         reason: StopReason,
         now: Moment,
     ) -> Option<Transition> {
-        let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, voter, now);
-        let is_slow = stop.is_slow(voter);
-        self.begin_to_stop(voter, stop, now);
+        let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, state, now);
+        let is_slow = stop.is_slow(state);
+        self.begin_to_stop(state, stop, now);
         if is_slow { None } else { Some(self.stand_again(now)) }
     }
 
@@ -353,129 +352,129 @@ impl Master {
 
     /// Orders the programs to stop. If they need longer than `timing.stop` and this kind of stop
     /// allows it, they get their full stop time. Otherwise they must stop within `timing.stop`.
-    fn begin_to_stop(&mut self, voter: &mut NodeState, mut stop: PlannedStop, now: Moment) {
-        if stop.is_slow(voter) {
+    fn begin_to_stop(&mut self, state: &mut NodeState, mut stop: PlannedStop, now: Moment) {
+        if stop.is_slow(state) {
             stop.drained_until = Some(NOT_ORDERED_YET);
-            voter.begin_to_drain(stop.reason.clone(), now);
+            state.begin_to_drain(stop.reason.clone(), now);
         } else {
-            let kill = self.lease_renewal.stop_limit(voter, now);
-            voter.stop_acting(stop.reason.clone(), kill, now);
+            let kill = self.lease_renewal.stop_limit(state, now);
+            state.stop_acting(stop.reason.clone(), kill, now);
         }
 
         self.planned_stop = Some(stop);
-        self.drain(voter, now);
+        self.drain(state, now);
     }
 
     /// Updates the kill deadline of a slow stop. Programs may keep stopping for as long as the
     /// lease and their own time limits allow (R83).
-    pub(super) fn drain(&mut self, voter: &mut NodeState, now: Moment) {
-        let Activity::Stopping { term, is_overdue: false, .. } = voter.activity else { return };
+    pub(super) fn drain(&mut self, state: &mut NodeState, now: Moment) {
+        let Activity::Stopping { term, is_overdue: false, .. } = state.activity else { return };
         let Some(stop) = &mut self.planned_stop else { return };
         let Some(ordered_kill) = stop.drained_until else { return };
 
-        if voter.is_any_service_down() {
+        if state.is_any_service_down() {
             stop.down_since.get_or_insert(now);
         }
 
-        // `voter.stop_time` is how long the processes have said that they need to stop.
-        let needed_until = stop.began.after(voter.stop_time.max(voter.timing().stop()));
-        let allowed_until = if voter.keeps(Rule::DrainWithinLease) {
-            self.lease_renewal.last_kill(voter, now)
+        // `state.stop_time` is how long the processes have said that they need to stop.
+        let needed_until = stop.began.after(state.stop_time.max(state.timing().stop()));
+        let allowed_until = if state.keeps(Rule::DrainWithinLease) {
+            self.lease_renewal.last_kill(state, now)
         } else {
             needed_until
         };
         let overdue_at = allowed_until.earliest(needed_until);
-        voter.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
+        state.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
 
         // Each renewal of the lease postpones the kill deadline (`allowed_until`), so send the new
         // deadline to the processes. The order may also carry `limit`, an earlier deadline that
         // applies only to jobs and programs.
         if allowed_until != ordered_kill {
             stop.drained_until = Some(allowed_until);
-            let limit = stop.early_kill_limit(voter);
-            voter.effects.orders.push(ActivityOrder::Drain { term, kill: allowed_until, limit });
+            let limit = stop.early_kill_limit(state);
+            state.effects.orders.push(ActivityOrder::Drain { term, kill: allowed_until, limit });
         }
     }
 
     /// Completes a planned stop once all processes of this mastership are dead. Returns `None`
     /// while there is still something to wait for.
-    pub(super) fn finish(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+    pub(super) fn finish(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.as_mut()?;
-        stop.was_overdue |= voter.activity.is_overdue();
+        stop.was_overdue |= state.activity.is_overdue();
 
         // Wait until all processes are dead and the data positions have been compared (R37, R97).
-        let has_stopped = voter.activity == Activity::Idle && self.data_check.is_done;
-        if !has_stopped && voter.keeps(Rule::StopBeforeRelease) {
+        let has_stopped = state.activity == Activity::Idle && self.data_check.is_done;
+        if !has_stopped && state.keeps(Rule::StopBeforeRelease) {
             return None;
         }
 
         // Before ending the term, wait until the cluster's replicated state records that this
         // master has stopped its services (R169).
         stop.stopped_at.get_or_insert(now);
-        if self.awaits_record(voter, now) {
+        if self.awaits_record(state, now) {
             return None;
         }
 
         // Wait until the successor has the latest replicated data (N9).
         self.lease_renewal.is_releasing =
-            self.awaits_attachment(voter, now) && voter.keeps(Rule::AttachmentArrives);
+            self.awaits_attachment(state, now) && state.keeps(Rule::AttachmentArrives);
         if self.lease_renewal.is_releasing {
             return None;
         }
 
         let stop = self.planned_stop.take()?;
-        Some(self.end_term(voter, stop, now))
+        Some(self.end_term(state, stop, now))
     }
 
     /// Ends the term after everything has stopped. The term is either released, or this node runs
     /// for election again to remain master.
-    fn end_term(&mut self, voter: &mut NodeState, stop: PlannedStop, now: Moment) -> Transition {
+    fn end_term(&mut self, state: &mut NodeState, stop: PlannedStop, now: Moment) -> Transition {
         // A master that has withdrawn from the cluster does not release its term, but lets its
         // lease expire (R101).
-        if voter.keeps_term_unreleased() {
+        if state.keeps_term_unreleased() {
             return Transition::Follow(StandDelay::from(now));
         }
-        if stop.is_for_next_term(voter) {
+        if stop.is_for_next_term(state) {
             return self.stand_again(now);
         }
 
         // If no successor is left, remain master where that is allowed (R86).
-        let may_call_off = stop.may_be_called_off(voter);
-        let Some(successor) = self.successor_after_stop(voter, &stop, now) else {
+        let may_call_off = stop.may_be_called_off(state);
+        let Some(successor) = self.successor_after_stop(state, &stop, now) else {
             if may_call_off {
-                return self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now);
+                return self.call_off(state, stop, HandoverRefusal::SuccessorLost, now);
             }
-            return self.release(voter, None, now);
+            return self.release(state, None, now);
         };
 
         // If this node's cleanup has failed, a resource may still be active here, and the successor
         // could start it a second time. In that case, remain master if that is allowed (R85, R182).
-        let may_stay = may_call_off || stop.leaves_service_behind(voter);
-        if may_stay && !stop.may_release_to(&successor, voter) {
-            return self.call_off(voter, stop, HandoverRefusal::NotUndone, now);
+        let may_stay = may_call_off || stop.leaves_service_behind(state);
+        if may_stay && !stop.may_release_to(&successor, state) {
+            return self.call_off(state, stop, HandoverRefusal::NotUndone, now);
         }
-        self.release(voter, Some(successor), now)
+        self.release(state, Some(successor), now)
     }
 
     /// Whether the master must wait before it releases its term. It waits until the daemon has
     /// committed the end of the term to the cluster's replicated state (R169), but for at most half
     /// of `dead_after`.
-    pub(crate) fn awaits_record(&self, voter: &NodeState, now: Moment) -> bool {
+    pub(crate) fn awaits_record(&self, state: &NodeState, now: Moment) -> bool {
         let Some(stop) = &self.planned_stop else { return false };
         let Some(stopped_at) = stop.stopped_at else { return false };
 
         // Wait only if the commit can succeed, which takes a writable disk and a reachable
         // majority.
-        now.waited_since(stopped_at) < voter.dead_after() / 2
-            && voter.must_record_end(self.term, now)
-            && voter.is_storage_writable()
-            && voter.is_majority_reachable(now)
+        now.waited_since(stopped_at) < state.dead_after() / 2
+            && state.must_record_end(self.term, now)
+            && state.is_storage_writable()
+            && state.is_majority_reachable(now)
     }
 
     /// Whether the master must wait before releasing its term, because the successor lacks the
     /// latest attachment (data replicated with cluster.yaml). The successor cannot win the election
     /// without it.
-    fn awaits_attachment(&self, voter: &NodeState, now: Moment) -> bool {
+    fn awaits_attachment(&self, state: &NodeState, now: Moment) -> bool {
         let Some(stop) = &self.planned_stop else { return false };
         let Some(successor) = &stop.successor else { return false };
         if !stop.has_attached || self.replication.is_held_by(successor) {
@@ -483,7 +482,7 @@ impl Master {
         }
 
         let waited = now.waited_since(stop.stopped_at.unwrap_or(now));
-        waited < voter.timing().reply_time() * 2
+        waited < state.timing().reply_time() * 2
     }
 
     /// Returns the successor to hand over to, once everything has stopped.
@@ -494,17 +493,17 @@ impl Master {
     /// its choice.
     fn successor_after_stop(
         &self,
-        voter: &NodeState,
+        state: &NodeState,
         stop: &PlannedStop,
         now: Moment,
     ) -> Option<NodeId> {
         let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
-        let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
+        let is_outdated = took > state.timing().reply_time() && state.keeps(Rule::SuccessorRecheck);
         if !is_outdated || stop.was_overdue {
             return stop.successor.clone();
         }
 
-        let check = self.handover_check(voter, now);
+        let check = self.handover_check(state, now);
         if let Some(chosen) = &stop.successor
             && stop.is_still_ready(chosen, &check)
         {
@@ -515,60 +514,60 @@ impl Master {
         // - A master that has to stop accepts any node as a last resort.
         // - An optional handover to a named node accepts no substitute.
         // - Any other optional handover accepts only a fully suitable node.
-        if voter.is_leaving {
+        if state.is_leaving {
             return check.last_resort();
         }
         if stop.kind != EndKind::Optional {
-            return self.successor_if_movable(voter, &stop.reason, now);
+            return self.successor_if_movable(state, &stop.reason, now);
         }
         if stop.is_named {
             return None;
         }
-        check.successors(stop.choices.as_deref(), voter.lag_limit()).into_iter().next()
+        check.successors(stop.choices.as_deref(), state.lag_limit()).into_iter().next()
     }
 
     /// Cancels the handover, and makes this node run for election in the next term. The current
     /// term is not released, so the voters' promises keep other nodes from being elected.
     ///
-    /// After a failed cleanup, this may set `voter.handover_backoff` and `voter.has_failed_to_undo`
+    /// After a failed cleanup, this may set `state.handover_backoff` and `state.has_failed_to_undo`
     /// (see `note_failed_cleanup`). Both outlast the term, and the next `release` clears them.
     pub(super) fn call_off(
         &self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         stop: PlannedStop,
         why: HandoverRefusal,
         now: Moment,
     ) -> Transition {
         // A step-down normally keeps this node out of elections for a while. Cancel that pause, so
         // that it can be elected again at once.
-        voter.hold_off = None;
-        voter.was_fault_called_off = stop.kind == EndKind::Fault;
+        state.hold_off = None;
+        state.was_fault_called_off = stop.kind == EndKind::Fault;
         if why == HandoverRefusal::NotUndone {
-            note_failed_cleanup(voter, &stop.reason, now);
+            note_failed_cleanup(state, &stop.reason, now);
         }
 
         if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker
             // Tell the peer that requested the handover why it was cancelled. Older versions of
             // quorate cannot decode this reply, so they get none, and just see this node become
             // master again. Their state reports lack the `undo` field, which identifies them.
-            && voter.peers.get(&asker).is_some_and(|peer| peer.presence.undo.is_some())
+            && state.peers.get(&asker).is_some_and(|peer| peer.presence.undo.is_some())
         {
             let reply = HandoverReply { nonce, begun: Err(why.clone()) };
-            voter.send(&asker, Message::HandoverReply(reply));
+            state.send(&asker, Message::HandoverReply(reply));
         }
 
-        voter.event(Event::HandoverCalledOff { why });
+        state.event(Event::HandoverCalledOff { why });
         self.stand_again(now)
     }
 
     /// Releases the term irrevocably (R38), and tells the successor to run for election at once.
     pub(super) fn release(
         &mut self,
-        voter: &mut NodeState,
+        state: &mut NodeState,
         successor: Option<NodeId>,
         now: Moment,
     ) -> Transition {
-        let is_undone = voter.is_undone();
+        let is_undone = state.is_undone();
         let release = Release {
             term: self.term,
             successor: successor.clone(),
@@ -577,43 +576,43 @@ impl Master {
         };
         let released = release.released();
 
-        for to in voter.other_voter_names() {
-            voter.send(&to, Message::Release(release.clone()));
+        for to in state.other_voter_names() {
+            state.send(&to, Message::Release(release.clone()));
         }
         if let Some(successor) = &successor {
-            voter.send(successor, Message::TimeoutNow(release));
+            state.send(successor, Message::TimeoutNow(release));
         }
 
         // Only a mutation test takes this branch.
-        if !voter.keeps(Rule::FinalRelease) {
+        if !state.keeps(Rule::FinalRelease) {
             self.has_acted = false;
             return Transition::Stay;
         }
 
-        let me = voter.me.clone();
-        voter.record_release(&me, released, now);
-        voter.handover_backoff = None;
-        voter.has_failed_to_undo = false;
+        let me = state.me.clone();
+        state.record_release(&me, released, now);
+        state.handover_backoff = None;
+        state.has_failed_to_undo = false;
 
         // Delay this node's next candidacy, so that the successor can run for election first (R40).
-        let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
-        let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));
-        let head_start = voter.timing().head_start();
+        let voters = u32::try_from(state.members().voters().count()).unwrap_or(u32::MAX);
+        let pause = state.timing().stagger().saturating_mul(voters.saturating_add(1));
+        let head_start = state.timing().head_start();
         Transition::Follow(StandDelay::from(now.after(pause).after(head_start)))
     }
 }
 
 /// Records that the handover for `reason` is called off because this node's cleanup has failed.
-fn note_failed_cleanup(voter: &mut NodeState, reason: &StopReason, now: Moment) {
+fn note_failed_cleanup(state: &mut NodeState, reason: &StopReason, now: Moment) {
     // The failed cleanup belongs to a service or to a hook. The service runner tracks failures of
     // services, so `has_failed_to_undo` is only for hooks. If no service has an unfinished `stop`,
     // it was a hook that failed.
-    voter.has_failed_to_undo = voter.fitness.services.values().all(|it| !it.awaits_stop);
+    state.has_failed_to_undo = state.fitness.services.values().all(|it| !it.awaits_stop);
 
     // `placement.attempt` would record that the services were tried on the successor. They never
     // ran there, so clear it. Delay the next automatic handover with a backoff instead.
     if !reason.moves_by_hand() {
-        voter.placement.attempt = None;
-        voter.back_off(now);
+        state.placement.attempt = None;
+        state.back_off(now);
     }
 }

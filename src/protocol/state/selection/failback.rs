@@ -47,44 +47,44 @@ pub(crate) struct LastMove {
     at: Moment,
 }
 
-/// Returns the failbacks that are pending while `voter` is master, with the most preferred target
+/// Returns the failbacks that are pending while this node is master, with the most preferred target
 /// first.
-pub(crate) fn pending(voter: &NodeState, now: Moment) -> Vec<PendingFailback> {
-    let config = &voter.durable().committed.config;
+pub(crate) fn pending(state: &NodeState, now: Moment) -> Vec<PendingFailback> {
+    let config = &state.durable().committed.config;
     let Failback::After(base_delay) = config.election.failback else { return Vec::new() };
     // There is no failback if only operators may move mastership, if this master is unfit, or if
     // its last stop has failed. An unfit master hands over under the rules for failing workloads
     // instead (R176), which have their own backoff (R200).
-    if !voter.moves_by_itself() || !voter.fitness.is_fit() || voter.has_failed_stop() {
+    if !state.moves_by_itself() || !state.fitness.is_fit() || state.has_failed_stop() {
         return Vec::new();
     }
 
-    let candidates = preference::order(voter, voter.other_voters(), now);
+    let candidates = preference::order(state, state.other_voters(), now);
     candidates
         .into_iter()
-        .filter_map(|member| pending_failback_to(voter, member, base_delay, now))
+        .filter_map(|member| pending_failback_to(state, member, base_delay, now))
         .collect()
 }
 
-/// Returns the pending failback from this node (`voter`) to `member`, or `None` if `member` does
+/// Returns the pending failback from this node to `member`, or `None` if `member` does
 /// not qualify for one. `base_delay` is the configured failback delay, before any doubling.
 fn pending_failback_to(
-    voter: &NodeState,
+    state: &NodeState,
     member: &Member,
     base_delay: Duration,
     now: Moment,
 ) -> Option<PendingFailback> {
-    let suitability = voter.suitability(&member.id);
+    let suitability = state.suitability(&member.id);
     let qualifies = member.may_lead()
         && member.standby.is_none()
-        && preference::displaces_me(voter, &member.id, now)
+        && preference::displaces_me(state, &member.id, now)
         && suitability.is_beyond_doubt();
-    if !qualifies || (suitability.is_excused && has_failback_broken_a_service(voter)) {
+    if !qualifies || (suitability.is_excused && has_failback_broken_a_service(state)) {
         return None;
     }
 
-    let peer = voter.peers.heard(&member.id, now, voter.dead_after())?;
-    let delay = voter.cooldown(&member.id, base_delay);
+    let peer = state.peers.heard(&member.id, now, state.dead_after())?;
+    let delay = state.cooldown(&member.id, base_delay);
     let left = match peer.hold_off_left(now) {
         // The peer has recently stepped down, and stays out of elections for another `hold_off`.
         // Its failback delay starts only after that.
@@ -92,7 +92,7 @@ fn pending_failback_to(
         // Return what is left of the failback delay. It started when the peer became able to be
         // master, or when an operator last moved mastership if that is later.
         None if peer.presence.is_electable => {
-            let since = match voter.last_move {
+            let since = match state.last_move {
                 Some(last_move) => last_move.at.latest(peer.fit_since),
                 None => peer.fit_since,
             };
@@ -102,18 +102,18 @@ fn pending_failback_to(
     };
 
     // The failback must also wait for the pause after a cancelled handover (R85).
-    let left = left.max(voter.backoff_left(now));
-    let doublings = voter.doublings(&member.id);
+    let left = left.max(state.backoff_left(now));
+    let doublings = state.doublings(&member.id);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
 
 /// Returns whether the last failback has failed, and a service may still count as failing on some
 /// follower. The service was then probably repaired on this master alone, and would fail on the
 /// other excused nodes too (R177).
-fn has_failback_broken_a_service(voter: &NodeState) -> bool {
-    let mut followers = voter.other_voters().filter(|it| it.may_lead());
-    voter.failed_failbacks() > 0
-        && followers.any(|it| voter.suitability(&it.id).may_have_failed_runs())
+fn has_failback_broken_a_service(state: &NodeState) -> bool {
+    let mut followers = state.other_voters().filter(|it| it.may_lead());
+    state.failed_failbacks() > 0
+        && followers.any(|it| state.suitability(&it.id).may_have_failed_runs())
 }
 
 impl NodeState {

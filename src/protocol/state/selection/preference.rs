@@ -1,7 +1,7 @@
 //! Orders the nodes that could be master according to the configured election policy.
 //!
 //! The order never excludes a node (R68). It only delays candidacies, and selects the target of a
-//! handover. In all functions, `voter` is the state of this node.
+//! handover.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -16,8 +16,8 @@ use crate::state::node_state::NodeState;
 const SENIORITY_STEP: Duration = Duration::from_secs(10);
 
 /// Returns whether the committed election policy prefers node `one` to node `other`.
-pub(crate) fn is_better(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> bool {
-    compare(voter, one, other, now) == Ordering::Less
+pub(crate) fn is_better(state: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> bool {
+    compare(state, one, other, now) == Ordering::Less
 }
 
 /// Returns whether this master should fail back to `other`, because that node is preferred and will
@@ -26,23 +26,23 @@ pub(crate) fn is_better(voter: &NodeState, one: &NodeId, other: &NodeId, now: Mo
 /// Under the `Seniority` policy, the normal ranking (`is_better`) is too unstable for this. It
 /// rounds uptimes down to multiples of `SENIORITY_STEP`, so two nodes of similar age keep swapping
 /// places. Instead, the uptime of `other` must exceed this node's by more than a full step.
-pub(crate) fn displaces_me(voter: &NodeState, other: &NodeId, now: Moment) -> bool {
-    match voter.durable().committed.config.election.policy {
-        Policy::Seniority => age(voter, other, now) > voter.age(now).saturating_add(SENIORITY_STEP),
+pub(crate) fn displaces_me(state: &NodeState, other: &NodeId, now: Moment) -> bool {
+    match state.durable().committed.config.election.policy {
+        Policy::Seniority => age(state, other, now) > state.age(now).saturating_add(SENIORITY_STEP),
         Policy::LowestId | Policy::Priority | Policy::Freshest | Policy::Sticky => {
-            is_better(voter, other, &voter.me, now)
+            is_better(state, other, &state.me, now)
         }
     }
 }
 
 /// Sorts `candidates` by preference, best first.
 pub(crate) fn order<'a>(
-    voter: &NodeState,
+    state: &NodeState,
     candidates: impl Iterator<Item = &'a Member>,
     now: Moment,
 ) -> Vec<&'a Member> {
     let mut order: Vec<&Member> = candidates.collect();
-    order.sort_by(|one, other| compare(voter, &one.id, &other.id, now));
+    order.sort_by(|one, other| compare(state, &one.id, &other.id, now));
     order
 }
 
@@ -55,49 +55,49 @@ pub(crate) fn order<'a>(
 /// | `Seniority` | longer uptime, newer data, higher name |
 /// | `Freshest` | newer data, higher priority, lower name |
 /// | `Sticky` | the last master, lower name |
-fn compare(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Ordering {
+fn compare(state: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Ordering {
     // Each of these comparisons returns `Less` if `one` is preferred. For the data position and the
     // priority, a greater value is better, so their operands are swapped.
-    let fresher = || freshness(voter, other, now).cmp(&freshness(voter, one, now));
-    let higher_priority = || priority(voter, other).cmp(&priority(voter, one));
+    let fresher = || freshness(state, other, now).cmp(&freshness(state, one, now));
+    let higher_priority = || priority(state, other).cmp(&priority(state, one));
     let lower_name = one.cmp(other);
 
-    match voter.durable().committed.config.election.policy {
+    match state.durable().committed.config.election.policy {
         Policy::LowestId => lower_name,
         Policy::Priority => higher_priority().then_with(fresher).then(lower_name),
         Policy::Seniority => {
-            let older = seniority(voter, other, now).cmp(&seniority(voter, one, now));
+            let older = seniority(state, other, now).cmp(&seniority(state, one, now));
             older.then_with(fresher).then(lower_name.reverse())
         }
         Policy::Freshest => fresher().then_with(higher_priority).then(lower_name),
         Policy::Sticky => {
-            let incumbent = voter.is_incumbent(other).cmp(&voter.is_incumbent(one));
+            let incumbent = state.is_incumbent(other).cmp(&state.is_incumbent(one));
             incumbent.then(lower_name)
         }
     }
 }
 
 /// Returns the uptime of the daemon on node `id`, in multiples of `SENIORITY_STEP`.
-fn seniority(voter: &NodeState, id: &NodeId, now: Moment) -> u64 {
-    age(voter, id, now).as_secs() / SENIORITY_STEP.as_secs()
+fn seniority(state: &NodeState, id: &NodeId, now: Moment) -> u64 {
+    age(state, id, now).as_secs() / SENIORITY_STEP.as_secs()
 }
 
-fn priority(voter: &NodeState, id: &NodeId) -> u32 {
-    let members = &voter.durable().committed.config.members;
+fn priority(state: &NodeState, id: &NodeId) -> u32 {
+    let members = &state.durable().committed.config.members;
     members.find(id).map_or(0, |member| member.priority)
 }
 
 /// Returns the estimated data position of node `id`. An unknown position is `None`, which ranks
 /// last.
-fn freshness(voter: &NodeState, id: &NodeId, now: Moment) -> Option<u64> {
-    voter.estimated_freshness(voter.members().find(id)?, now)
+fn freshness(state: &NodeState, id: &NodeId, now: Moment) -> Option<u64> {
+    state.estimated_freshness(state.members().find(id)?, now)
 }
 
 /// Returns the uptime of the daemon on node `id`, as far as this node can tell.
-pub(crate) fn age(voter: &NodeState, id: &NodeId, now: Moment) -> Duration {
-    if *id == voter.me {
-        return voter.age(now);
+pub(crate) fn age(state: &NodeState, id: &NodeId, now: Moment) -> Duration {
+    if *id == state.me {
+        return state.age(now);
     }
-    let Some(peer) = voter.peers.get(id) else { return Duration::ZERO };
+    let Some(peer) = state.peers.get(id) else { return Duration::ZERO };
     peer.presence.age.saturating_add(now.held_since(peer.last_heard))
 }

@@ -1,8 +1,7 @@
 //! Lists the members in the order in which they would become master, with the reason why a member
 //! is not eligible.
 //!
-//! The list is only shown to operators. Votes do not depend on it (R68). In all functions, `voter`
-//! is the state of this node.
+//! The list is only shown to operators. Votes do not depend on it (R68).
 
 use alloc::vec::Vec;
 
@@ -17,10 +16,10 @@ use crate::state::vote;
 
 /// Ranks all members. The eligible members come first, in the order in which they would become
 /// master.
-pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
-    let members = &voter.durable().committed.config.members;
-    let ordered = voter.by_suitability(members.all(), now);
-    let ranked = ordered.into_iter().map(|member| ranked_member(voter, member, now));
+pub(crate) fn of(state: &NodeState, now: Moment) -> Vec<RankedMember> {
+    let members = &state.durable().committed.config.members;
+    let ordered = state.by_suitability(members.all(), now);
+    let ranked = ordered.into_iter().map(|member| ranked_member(state, member, now));
 
     let (mut eligible, ineligible): (Vec<_>, Vec<_>) =
         ranked.partition(|ranked_member| ranked_member.ineligibility.is_none());
@@ -29,58 +28,58 @@ pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
 }
 
 /// Returns the entry of `member` in the ranking.
-fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMember {
-    let exceeds_max_lag = succession::excess_lag(voter, member, LagLimit::MaxLag, now).is_some();
+fn ranked_member(state: &NodeState, member: &Member, now: Moment) -> RankedMember {
+    let exceeds_max_lag = succession::excess_lag(state, member, LagLimit::MaxLag, now).is_some();
     RankedMember {
         id: member.id.clone(),
-        ineligibility: ineligibility(voter, member, now),
-        prospect: voter.suitability(&member.id),
+        ineligibility: ineligibility(state, member, now),
+        prospect: state.suitability(&member.id),
         priority: member.priority,
-        freshness: voter.freshness_of(member, now),
+        freshness: state.freshness_of(member, now),
         is_lagging: member.may_lead() && exceeds_max_lag,
-        age: preference::age(voter, &member.id, now),
-        is_incumbent: voter.is_incumbent(&member.id),
+        age: preference::age(state, &member.id, now),
+        is_incumbent: state.is_incumbent(&member.id),
     }
 }
 
 /// Returns the most serious reason why `member` cannot lead at present, or would lead only as a
 /// last resort.
-fn ineligibility(voter: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
+fn ineligibility(state: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
     if let Some(reason) = ineligibility_by_document(member) {
         return Some(reason);
     }
-    if is_unreachable(voter, member, now) {
+    if is_unreachable(state, member, now) {
         return Some(Ineligibility::NotHeard);
     }
-    if is_unable(voter, member, now) {
+    if is_unable(state, member, now) {
         return Some(Ineligibility::Unable);
     }
 
-    if succession::excess_lag(voter, member, LagLimit::OnFailover, now).is_some() {
+    if succession::excess_lag(state, member, LagLimit::OnFailover, now).is_some() {
         return Some(Ineligibility::BehindLastMaster);
     }
-    if is_data_behind(voter, member, now) {
+    if is_data_behind(state, member, now) {
         return Some(Ineligibility::DataBehind);
     }
 
     if member.standby.is_some() {
         return Some(Ineligibility::Standby);
     }
-    last_resort(voter, member, now)
+    last_resort(state, member, now)
 }
 
 /// Returns whether the data of `member` is so old that another possible successor would refuse to
 /// vote for it (R72). The question is who could succeed the current master, so that master's own
 /// data is left out.
-fn is_data_behind(voter: &NodeState, member: &Member, now: Moment) -> bool {
-    let Some(max_lag) = voter.durable().committed.config.election.max_lag else { return false };
-    if voter.follows(now).as_ref() == Some(&member.id) {
+fn is_data_behind(state: &NodeState, member: &Member, now: Moment) -> bool {
+    let Some(max_lag) = state.durable().committed.config.election.max_lag else { return false };
+    if state.follows(now).as_ref() == Some(&member.id) {
         return false;
     }
 
-    let freshness = voter.estimated_freshness(member, now);
-    let master = voter.follows(now);
-    let successors = voter
+    let freshness = state.estimated_freshness(member, now);
+    let master = state.follows(now);
+    let successors = state
         .members()
         .voters()
         .filter(|other| other.may_lead() && master.as_ref() != Some(&other.id));
@@ -89,8 +88,8 @@ fn is_data_behind(voter: &NodeState, member: &Member, now: Moment) -> bool {
     // possible successor would do so. Skip those that are themselves too far behind the last master
     // to be elected, because they do not make this comparison (R98).
     successors
-        .filter(|other| succession::excess_lag(voter, other, LagLimit::OnFailover, now).is_none())
-        .filter_map(|other| voter.estimated_freshness(other, now))
+        .filter(|other| succession::excess_lag(state, other, LagLimit::OnFailover, now).is_none())
+        .filter_map(|other| state.estimated_freshness(other, now))
         .any(|other_freshness| vote::is_older(freshness, other_freshness, max_lag))
 }
 
@@ -103,8 +102,8 @@ fn ineligibility_by_document(member: &Member) -> Option<Ineligibility> {
     }
 }
 
-fn is_unreachable(voter: &NodeState, member: &Member, now: Moment) -> bool {
-    member.id != voter.me && voter.heard(member, now).is_none()
+fn is_unreachable(state: &NodeState, member: &Member, now: Moment) -> bool {
+    member.id != state.me && state.heard(member, now).is_none()
 }
 
 /// Returns whether `member` cannot be master at all, not even as a last resort.
@@ -114,29 +113,29 @@ fn is_unreachable(voter: &NodeState, member: &Member, now: Moment) -> bool {
 ///
 /// - It is unhealthy, is on standby, or has recently stepped down.
 /// - It started within the last `dead_after`. A node is briefly not electable after a crash.
-pub(crate) fn is_unable(voter: &NodeState, member: &Member, now: Moment) -> bool {
-    if member.id == voter.me {
-        return !voter.is_able();
+pub(crate) fn is_unable(state: &NodeState, member: &Member, now: Moment) -> bool {
+    if member.id == state.me {
+        return !state.is_able();
     }
 
-    let Some(peer) = voter.heard(member, now) else { return false };
+    let Some(peer) = state.heard(member, now) else { return false };
     let PeerState { is_electable, is_healthy, age, .. } = peer.presence;
     let is_held_off = peer.presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
     let is_held_back = !is_healthy || member.standby.is_some() || is_held_off;
-    !is_electable && !is_held_back && age > voter.dead_after()
+    !is_electable && !is_held_back && age > state.dead_after()
 }
 
 /// Returns the reason, if any, why `member` would run for election only as a last resort. The
 /// reason is taken from the member's own report.
 pub(crate) fn last_resort(
-    voter: &NodeState,
+    state: &NodeState,
     member: &Member,
     now: Moment,
 ) -> Option<Ineligibility> {
-    let (is_healthy, is_held_off) = if member.id == voter.me {
-        (voter.fitness.is_fit(), voter.is_held_off(now))
+    let (is_healthy, is_held_off) = if member.id == state.me {
+        (state.fitness.is_fit(), state.is_held_off(now))
     } else {
-        let presence = &voter.heard(member, now)?.presence;
+        let presence = &state.heard(member, now)?.presence;
         // A healthy peer that reports itself as not electable is assumed to be letting others lead
         // after its step-down.
         (presence.is_healthy, !presence.is_electable)

@@ -1,8 +1,7 @@
 //! Predicts whether a failover at this moment would produce a usable master: one that is healthy
 //! and has recent enough data (R99).
 //!
-//! The prediction is only shown to operators. Votes do not depend on it. In all functions, `voter`
-//! is the state of this node.
+//! The prediction is only shown to operators. Votes do not depend on it.
 
 use alloc::vec::Vec;
 
@@ -16,13 +15,13 @@ use crate::state::vote;
 /// Returns the reason, if any, why none of the `remaining` voters would be a usable successor of
 /// `master`. If there is no master, the voters are judged as candidates in an election.
 pub(crate) fn blocker<'a>(
-    voter: &NodeState,
+    state: &NodeState,
     remaining: impl Iterator<Item = &'a Member>,
     master: Option<&NodeId>,
     now: Moment,
 ) -> Option<FailoverBlocker> {
     let mut successors: Vec<&Member> = remaining
-        .filter(|member| member.may_lead() && !ranking::is_unable(voter, member, now))
+        .filter(|member| member.may_lead() && !ranking::is_unable(state, member, now))
         .collect();
     if successors.is_empty() {
         return Some(FailoverBlocker::NobodyMayLead);
@@ -31,29 +30,29 @@ pub(crate) fn blocker<'a>(
     // Drop the successors that exceed a lag limit. If all of them do, report the one that lags
     // least.
     for limit in [LagLimit::OnFailover, LagLimit::MaxLag] {
-        if let Some(blocker) = lag_blocker(voter, &successors, limit, now) {
+        if let Some(blocker) = lag_blocker(state, &successors, limit, now) {
             return Some(blocker);
         }
-        successors.retain(|member| excess_lag(voter, member, limit, now).is_none());
+        successors.retain(|member| excess_lag(state, member, limit, now).is_none());
     }
 
     // The remaining checks apply only to a failover from a known master.
     let master = master?;
     let are_all_unhealthy = successors
         .iter()
-        .all(|member| ranking::last_resort(voter, member, now) == Some(Ineligibility::Unhealthy));
+        .all(|member| ranking::last_resort(state, member, now) == Some(Ineligibility::Unhealthy));
     if are_all_unhealthy {
         return Some(FailoverBlocker::OnlyUnhealthy);
     }
 
     // A lag limit cannot be checked without the master's data position. Report that as a problem if
     // a limit is configured, and only the successors report their positions.
-    let has_limit = voter.lag_limit().is_some();
-    let master_position = voter.freshness_of(voter.members().find(master)?, now);
+    let has_limit = state.lag_limit().is_some();
+    let master_position = state.freshness_of(state.members().find(master)?, now);
     let has_successor_position =
-        successors.iter().any(|member| voter.freshness_of(member, now).is_some());
+        successors.iter().any(|member| state.freshness_of(member, now).is_some());
     let is_master_position_unknown = master_position.is_none() && has_successor_position;
-    let follows_master = voter.follows(now).is_some();
+    let follows_master = state.follows(now).is_some();
     if has_limit && follows_master && is_master_position_unknown {
         return Some(FailoverBlocker::LagUnknown(master.clone()));
     }
@@ -62,18 +61,18 @@ pub(crate) fn blocker<'a>(
 
 /// If all `successors` exceed `limit`, returns a blocker that names the one that lags least.
 fn lag_blocker(
-    voter: &NodeState,
+    state: &NodeState,
     successors: &[&Member],
     limit: LagLimit,
     now: Moment,
 ) -> Option<FailoverBlocker> {
-    if successors.iter().any(|member| excess_lag(voter, member, limit, now).is_none()) {
+    if successors.iter().any(|member| excess_lag(state, member, limit, now).is_none()) {
         return None;
     }
 
-    let freshest = successors.iter().max_by_key(|it| voter.estimated_freshness(it, now))?;
-    let (master, master_position) = excess_lag(voter, freshest, limit, now)?;
-    let position = voter.estimated_freshness(freshest, now);
+    let freshest = successors.iter().max_by_key(|it| state.estimated_freshness(it, now))?;
+    let (master, master_position) = excess_lag(state, freshest, limit, now)?;
+    let position = state.estimated_freshness(freshest, now);
     let lag = position.map(|position| master_position.saturating_sub(position));
     Some(FailoverBlocker::DataBehind { limit, master, freshest: freshest.id.clone(), lag })
 }
@@ -81,19 +80,19 @@ fn lag_blocker(
 /// Checks whether the data of `member` lags further behind the master's than `limit` allows. If so,
 /// returns that master and its data position.
 pub(crate) fn excess_lag(
-    voter: &NodeState,
+    state: &NodeState,
     member: &Member,
     limit: LagLimit,
     now: Moment,
 ) -> Option<(NodeId, u64)> {
-    let value = voter.estimated_freshness(member, now);
+    let value = state.estimated_freshness(member, now);
     match limit {
         LagLimit::OnFailover => {
-            voter.barring(&member.id, value).map(|last| (last.master.clone(), last.value))
+            state.barring(&member.id, value).map(|last| (last.master.clone(), last.value))
         }
         LagLimit::MaxLag => {
-            let max_lag = voter.durable().accepted.config.election.max_lag?;
-            let master = voter.acting_master_freshness(now);
+            let max_lag = state.durable().accepted.config.election.max_lag?;
+            let master = state.acting_master_freshness(now);
             master.filter(|(_, position)| vote::is_older(value, *position, max_lag))
         }
     }

@@ -10,7 +10,7 @@ use std::fmt;
 
 use crate::effects::{ClientReply, EditOutcome, Event, Rejection, StopReason};
 use crate::membership::VOTERS_MAX;
-use crate::message::{HeartbeatReply, Message, VoteRefusal};
+use crate::message::{Message, VoteRefusal, VoterDecision};
 use crate::tests::sim::faults::Kind;
 use crate::tests::sim::history::{Fact, History};
 use crate::types::Position;
@@ -329,16 +329,16 @@ impl Counters {
                 self.add(Count::CaretakerHeartbeats);
             }
             Message::PreVoteReply(reply) | Message::VoteReply(reply) => match reply.verdict {
-                HeartbeatReply::Refused(VoteRefusal::Promised { .. }) => {
+                VoterDecision::Refused(VoteRefusal::Promised { .. }) => {
                     self.add(Count::VotesRefusedByPromise);
                 }
-                HeartbeatReply::Refused(VoteRefusal::QuietPeriod { .. }) => {
+                VoterDecision::Refused(VoteRefusal::QuietPeriod { .. }) => {
                     self.add(Count::VotesRefusedByQuietPeriod);
                 }
-                HeartbeatReply::Refused(VoteRefusal::PositionBehind { .. }) => {
+                VoterDecision::Refused(VoteRefusal::PositionBehind { .. }) => {
                     self.add(Count::VotesRefusedByPosition);
                 }
-                HeartbeatReply::Refused(VoteRefusal::StillStopping) => {
+                VoterDecision::Refused(VoteRefusal::StillStopping) => {
                     self.add(Count::VotesRefusedWhileStopping);
                 }
                 _ => {}
@@ -349,7 +349,7 @@ impl Counters {
 }
 
 fn is_granted_vote(message: &Message) -> bool {
-    matches!(message, Message::VoteReply(reply) if reply.verdict == HeartbeatReply::Granted)
+    matches!(message, Message::VoteReply(reply) if reply.verdict == VoterDecision::Granted)
 }
 
 impl fmt::Display for Counters {

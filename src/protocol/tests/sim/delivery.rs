@@ -4,7 +4,7 @@
 
 use super::trace_text;
 use crate::effects::Input;
-use crate::message::{HeartbeatReply, Message, VoteRefusal};
+use crate::message::{Message, VoteRefusal, VoterDecision};
 use crate::tests::sim::configs;
 use crate::tests::sim::counters::Count;
 use crate::tests::sim::history::Fact;
@@ -21,7 +21,7 @@ impl World {
             && let Message::HeartbeatAck(ack) = &mut message
         {
             let mine = Term(ack.term.0 + 1);
-            ack.verdict = HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine });
+            ack.verdict = VoterDecision::Refused(VoteRefusal::StaleTerm { mine });
         }
 
         if self.trace.is_wanted() {

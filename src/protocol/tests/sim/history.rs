@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::durable::{Document, Durable};
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
 use crate::membership::{Member, VOTERS_MAX};
-use crate::message::{HeartbeatReply, Message};
+use crate::message::{Message, VoterDecision};
 use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs;
 use crate::tests::sim::receipts::{Receipt, Receipts};
@@ -425,7 +425,7 @@ impl History {
     /// Records the vote, the promise or the lease release in a message that `node` sends to `to`.
     fn record_sent(&mut self, node: usize, to: usize, message: &Message) {
         if let Message::VoteReply(vote_reply) = message
-            && vote_reply.verdict == HeartbeatReply::Granted
+            && vote_reply.verdict == VoterDecision::Granted
         {
             let disk = configs::disk(vote_reply.storage);
             self.votes_said.entry((disk, vote_reply.candidacy)).or_insert(to);
@@ -434,7 +434,7 @@ impl History {
         // By acknowledging a heartbeat, a voter promises the sender not to elect another node. That
         // promise replaces any promise to another master.
         if let Message::HeartbeatAck(ack) = message
-            && ack.verdict == HeartbeatReply::Granted
+            && ack.verdict == VoterDecision::Granted
             && let Some(receipt) = self.receipt(node, to, ack.term, ack.sequence)
             && !receipt.is_freed
         {

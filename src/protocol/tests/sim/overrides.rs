@@ -109,7 +109,7 @@ impl World {
     fn age(&self, node: usize) -> Duration {
         let machine = &self.machines[node];
         let running = machine.node.as_ref();
-        running.map_or(Duration::ZERO, |running| running.voter.age(machine.clocks.read(self.now)))
+        running.map_or(Duration::ZERO, |running| running.state.age(machine.clocks.read(self.now)))
     }
 
     /// Returns whether `node` is a best choice for master: the election policy ranks no other

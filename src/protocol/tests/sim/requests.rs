@@ -114,7 +114,7 @@ impl World {
         // monitoring running. It runs no services.
         let is_caretaker = |node: &usize| {
             let Some(running) = self.machines[*node].node.as_ref() else { return false };
-            running.held_lease().is_some() && running.voter.other_incumbent().is_some()
+            running.held_lease().is_some() && running.state.other_incumbent().is_some()
         };
         let holder = self.acting().or_else(|| (0..self.plan.size).find(is_caretaker));
         if !is_due {
@@ -226,7 +226,7 @@ impl World {
     /// daemon are still running.
     pub(crate) fn look_at_document(&mut self) {
         let acting = self.acting().and_then(|master| self.machines[master].node.as_ref());
-        if let Some(master) = acting.filter(|master| master.voter.activity.is_acting()) {
+        if let Some(master) = acting.filter(|master| master.state.activity.is_acting()) {
             self.editing.looked(master.committed());
         }
     }

@@ -517,7 +517,7 @@ impl World {
         // failed failbacks double it once each. The larger of the two counts applies, so assume at
         // least 4.
         let nodes = self.machines.iter().filter_map(|machine| machine.node.as_ref());
-        let doublings = nodes.map(|node| node.voter.failed_failbacks()).fold(4, u32::max);
+        let doublings = nodes.map(|node| node.state.failed_failbacks()).fold(4, u32::max);
         let longest_cooldown = cooldown.max(self.promise()) * 2_u32.saturating_pow(doublings);
         let margin = Duration::from_secs(2);
         let is_overdue = longest_cooldown + margin < self.plan.watch;

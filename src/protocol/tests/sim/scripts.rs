@@ -25,8 +25,8 @@ use std::panic::catch_unwind;
 use crate::effects::ClientRequest;
 use crate::membership::{Failback, MemberRole};
 use crate::message::{
-    Heartbeat, HeartbeatAck, HeartbeatReply, Message, Offer, PeerState, Release, Released,
-    VoteRefusal, VoteRequest,
+    Heartbeat, HeartbeatAck, Message, Offer, PeerState, Release, Released, VoteRefusal,
+    VoteRequest, VoterDecision,
 };
 use crate::mutant::Rule;
 use crate::tests::holders;
@@ -609,7 +609,7 @@ fn a_voter_claims_higher_terms(mut stage: TestCluster) {
             sequence,
             position: accepted.position,
             hash: accepted.hash,
-            verdict: HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine }),
+            verdict: VoterDecision::Refused(VoteRefusal::StaleTerm { mine }),
             presence: peer_state(&stage, C),
         };
 
@@ -683,7 +683,7 @@ fn old_acknowledgements_come_late(mut stage: TestCluster) {
             sequence,
             position: accepted.position,
             hash: accepted.hash,
-            verdict: HeartbeatReply::Granted,
+            verdict: VoterDecision::Granted,
             presence: peer_state(&stage, B),
         };
         stage.deliver(A, B, Message::HeartbeatAck(ack));

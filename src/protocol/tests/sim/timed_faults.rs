@@ -8,7 +8,7 @@ use core::time::Duration;
 use super::faults::{Kind, Strike};
 use super::world::{Due, World};
 use crate::effects::Event;
-use crate::message::{HeartbeatReply, Message};
+use crate::message::{Message, VoterDecision};
 
 /// Once a run has had this many faults, protocol events trigger no further ones. Without a limit,
 /// restarts could trigger further restarts forever.
@@ -49,7 +49,7 @@ impl World {
     /// sent.
     pub(crate) fn aim_at_message(&mut self, from: usize, to: usize, message: &Message) {
         match message {
-            Message::VoteReply(vote_reply) if vote_reply.verdict == HeartbeatReply::Granted => {
+            Message::VoteReply(vote_reply) if vote_reply.verdict == VoterDecision::Granted => {
                 self.aim_at(from, &AT_GIVERS);
             }
             Message::Release(_) | Message::TimeoutNow(_) => {

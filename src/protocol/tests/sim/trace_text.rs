@@ -2,7 +2,7 @@
 //! understand a run.
 
 use crate::effects::Input;
-use crate::message::{HeartbeatReply, Message, PeerState, VoteReply, VoteRequest};
+use crate::message::{Message, PeerState, VoteReply, VoteRequest, VoterDecision};
 
 /// Formats `message` as one short line.
 pub(crate) fn of_message(message: &Message) -> String {
@@ -61,10 +61,10 @@ pub(crate) fn of_input(input: &Input) -> String {
     }
 }
 
-fn format_verdict(verdict: &HeartbeatReply) -> String {
+fn format_verdict(verdict: &VoterDecision) -> String {
     match verdict {
-        HeartbeatReply::Granted => "yes".to_owned(),
-        HeartbeatReply::Refused(refusal) => format!("no: {refusal}"),
+        VoterDecision::Granted => "yes".to_owned(),
+        VoterDecision::Refused(refusal) => format!("no: {refusal}"),
     }
 }
 

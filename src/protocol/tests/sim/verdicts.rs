@@ -8,7 +8,7 @@
 //! acknowledges a heartbeat *promises* not to vote for another node for some time.
 
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
-use crate::message::{HeartbeatReply, Message, VoteRefusal};
+use crate::message::{Message, VoteRefusal, VoterDecision};
 use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs::{self, DISKS_MAX};
 use crate::tests::sim::disk::Disk;
@@ -91,7 +91,7 @@ pub(crate) fn one_vote_per_term(view: &View<'_>, fact: &Fact<'_>) -> Option<Stri
             (disk, after.term, configs::index(after.vote.as_ref()?))
         }
         Fact::Said { to, message: Message::VoteReply(vote_reply), .. }
-            if vote_reply.verdict == HeartbeatReply::Granted =>
+            if vote_reply.verdict == VoterDecision::Granted =>
         {
             (configs::disk(vote_reply.storage), vote_reply.candidacy, *to)
         }
@@ -183,7 +183,7 @@ pub(crate) fn votes_go_to_newer_documents(view: &View<'_>, fact: &Fact<'_>) -> O
     let is_older = view.history.asked_with_older.get(&key).copied().unwrap_or_default();
     let voter = configs::name(*node);
     let candidate = configs::name(*to);
-    (is_older && vote_reply.verdict == HeartbeatReply::Granted)
+    (is_older && vote_reply.verdict == VoterDecision::Granted)
         .then(|| format!("{voter} votes for {candidate} in {:?}", vote_reply.candidacy))
 }
 
@@ -307,7 +307,7 @@ pub(crate) fn acting_is_promised(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
 fn vote_in(fact: &Fact<'_>) -> Option<(usize, usize)> {
     match fact {
         Fact::Said { node, to, message: Message::VoteReply(vote_reply) } => {
-            (vote_reply.verdict == HeartbeatReply::Granted).then_some((*node, *to))
+            (vote_reply.verdict == VoterDecision::Granted).then_some((*node, *to))
         }
         Fact::Said { node, message: Message::Vote(_), .. } => Some((*node, *node)),
         _ => None,
@@ -376,7 +376,7 @@ pub(crate) fn refusals_move_no_term(view: &View<'_>, fact: &Fact<'_>) -> Option<
     let Fact::Said { node, to, message: Message::VoteReply(vote_reply) } = fact else {
         return None;
     };
-    let HeartbeatReply::Refused(refusal) = &vote_reply.verdict else { return None };
+    let VoterDecision::Refused(refusal) = &vote_reply.verdict else { return None };
 
     let is_not_free = matches!(
         refusal,
@@ -411,7 +411,7 @@ pub(crate) fn said_after_written(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
 
     let is_written = match message {
         Message::Vote(asked) => has_vote(disk, asked.term, *node),
-        Message::VoteReply(vote_reply) if vote_reply.verdict == HeartbeatReply::Granted => {
+        Message::VoteReply(vote_reply) if vote_reply.verdict == VoterDecision::Granted => {
             has_vote(disk, vote_reply.candidacy, *to)
         }
         // The disk must hold the acknowledged document, or a newer one.
@@ -425,7 +425,7 @@ pub(crate) fn said_after_written(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
         // - A `promise_high_water` that covers the heartbeat's promise, which is the time for which
         //   the voter must elect no other master. This lets the voter keep the promise after a
         //   restart.
-        Message::HeartbeatAck(ack) if ack.verdict == HeartbeatReply::Granted => {
+        Message::HeartbeatAck(ack) if ack.verdict == VoterDecision::Granted => {
             let record = disk.record();
             let receipt = view.history.receipt(*node, *to, ack.term, ack.sequence);
             let promise = receipt.map_or(core::time::Duration::ZERO, |receipt| receipt.promise);
@@ -488,7 +488,7 @@ pub(crate) fn released_for_ever(view: &View<'_>, fact: &Fact<'_>) -> Option<Stri
         // that has already seen the release must refuse that late heartbeat (R38). By accepting it,
         // the voter would promise once more to support a node that is not master.
         Fact::Said { node, to, message: Message::HeartbeatAck(ack) }
-            if ack.verdict == HeartbeatReply::Granted =>
+            if ack.verdict == VoterDecision::Granted =>
         {
             let receipt = view.history.receipt(*node, *to, ack.term, ack.sequence)?;
             let detail = format!("{} got a promise in {:?}", configs::name(*to), ack.term);
@@ -511,9 +511,9 @@ pub(crate) fn failed_disks_are_silent(view: &View<'_>, fact: &Fact<'_>) -> Optio
 
     let is_forbidden = match message {
         Message::VoteReply(vote_reply) | Message::PreVoteReply(vote_reply) => {
-            vote_reply.verdict == HeartbeatReply::Granted
+            vote_reply.verdict == VoterDecision::Granted
         }
-        Message::HeartbeatAck(ack) => ack.verdict == HeartbeatReply::Granted,
+        Message::HeartbeatAck(ack) => ack.verdict == VoterDecision::Granted,
         Message::PreVote(_) | Message::Vote(_) | Message::AppendAck(_) => true,
         _ => false,
     };

@@ -2,7 +2,7 @@
 
 use crate::durable::Durable;
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
-use crate::message::{HeartbeatReply, Message, Release, VoteReply, VoteRequest};
+use crate::message::{Message, Release, VoteReply, VoteRequest, VoterDecision};
 use crate::tests::sim::history::Fact;
 use crate::types::{NodeId, Term};
 
@@ -101,10 +101,10 @@ pub(super) fn of_message(message: &Message) -> Option<String> {
 }
 
 /// Returns the reason for a refusal, or `None` if the request was granted.
-pub(super) fn of_verdict(verdict: &HeartbeatReply) -> Option<String> {
+pub(super) fn of_verdict(verdict: &VoterDecision) -> Option<String> {
     match verdict {
-        HeartbeatReply::Granted => None,
-        HeartbeatReply::Refused(why) => Some(why.to_string()),
+        VoterDecision::Granted => None,
+        VoterDecision::Refused(why) => Some(why.to_string()),
     }
 }
 

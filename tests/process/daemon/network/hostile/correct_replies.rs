@@ -9,7 +9,7 @@ use quorate_config::wire::record;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::message::{
-    AppendAck, Heartbeat, HeartbeatAck, HeartbeatReply, Message, PeerState, VoteReply, VoteRequest,
+    AppendAck, Heartbeat, HeartbeatAck, Message, PeerState, VoteReply, VoteRequest, VoterDecision,
 };
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::clock;
@@ -103,7 +103,7 @@ impl Actor {
             sequence: beat.sequence,
             position: self.document.position,
             hash: self.document.hash,
-            verdict: HeartbeatReply::Granted,
+            verdict: VoterDecision::Granted,
             presence: self.presence(),
         }
     }
@@ -117,7 +117,7 @@ impl Actor {
             position: self.document.position,
             storage: self.identity.storage,
             rivals: None,
-            verdict: HeartbeatReply::Granted,
+            verdict: VoterDecision::Granted,
         }
     }
 

@@ -8,7 +8,7 @@ use quorate_config::wire::codec::hash_of;
 use quorate_config::wire::frame::Class;
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::{
-    Append, HeartbeatAck, HeartbeatReply, Message, Offer, Release, VoteRefusal, VoteRequest,
+    Append, HeartbeatAck, Message, Offer, Release, VoteRefusal, VoteRequest, VoterDecision,
 };
 use quorate_protocol::types::{Nonce, Position, Term};
 
@@ -90,7 +90,7 @@ fn implausibly_high_terms_are_rejected_with_an_alarm() {
         scene.charlie.await_message("charlie's last vote request is rejected", |from, message| {
             let Message::VoteReply(vote_reply) = message else { return None };
             let is_refused =
-                matches!(vote_reply.verdict, HeartbeatReply::Refused(VoteRefusal::TermJump { .. }));
+                matches!(vote_reply.verdict, VoterDecision::Refused(VoteRefusal::TermJump { .. }));
             let is_last_request = vote_reply.nonce != Nonce(u64::MAX);
             (from == name && is_last_request && is_refused).then_some(())
         });
@@ -118,7 +118,7 @@ fn a_second_master_for_the_same_term_is_rejected_with_an_alarm() {
         scene.charlie.await_message("charlie's heartbeat is rejected", |from, message| {
             let Message::HeartbeatAck(ack) = message else { return None };
             let is_refused =
-                matches!(ack.verdict, HeartbeatReply::Refused(VoteRefusal::SecondMaster { .. }));
+                matches!(ack.verdict, VoterDecision::Refused(VoteRefusal::SecondMaster { .. }));
             (from == name && is_refused).then_some(())
         });
     }
@@ -220,7 +220,7 @@ fn a_flood_of_pre_votes_does_not_delay_the_daemons() {
         scene.baseline.assert_responsive(&scene.cluster);
         scene.charlie.await_message("the last pre-vote is answered", |from, message| {
             let Message::PreVoteReply(vote_reply) = message else { return None };
-            assert_ne!(vote_reply.verdict, HeartbeatReply::Granted);
+            assert_ne!(vote_reply.verdict, VoterDecision::Granted);
             (from == name && vote_reply.nonce == Nonce(FLOOD)).then_some(())
         });
     }
@@ -236,7 +236,7 @@ fn a_voter_that_always_claims_a_later_term_deposes_each_master_at_most_once() {
     scene.charlie.set_script(Box::new(|actor, _, message| match message {
         Message::Heartbeat(beat) => {
             let mine = Term(beat.term.0 + 1);
-            let verdict = HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine });
+            let verdict = VoterDecision::Refused(VoteRefusal::StaleTerm { mine });
             vec![Message::HeartbeatAck(HeartbeatAck { verdict, ..actor.promise(beat) })]
         }
         other => actor.answer(other).into_iter().collect(),

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use quorate_config::wire::hello::Hello;
-use quorate_protocol::message::{HeartbeatReply, Message, VoteRefusal};
+use quorate_protocol::message::{Message, VoteRefusal, VoterDecision};
 use quorate_protocol::types::Term;
 
 use super::baseline::{Baseline, fresh, wait_for_line};
@@ -68,7 +68,7 @@ fn a_late_heartbeat_of_a_dead_master_only_delays_the_election() {
     impostor.await_message("the heartbeat is rejected as stale", |_, message| {
         let Message::HeartbeatAck(ack) = message else { return None };
         let mine = Term(new_term);
-        (ack.verdict == HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine })).then_some(())
+        (ack.verdict == VoterDecision::Refused(VoteRefusal::StaleTerm { mine })).then_some(())
     });
     assert_eq!(scene.await_acting(follower), new_term);
 }
