@@ -1,11 +1,17 @@
 //! Switches for mutation testing. Each switch disables one rule of the protocol, so that a test can
 //! verify that the missing rule is detected.
 //!
-//! Outside of tests every rule is enabled, at no runtime cost. A switch is a call to `keeps` inside
-//! the condition that it affects. When you read the code, take `keeps(..)` as `true`.
+//! Outside of tests every rule is enabled, at no runtime cost. A switch of the election has one of
+//! two forms, which `tests/tidy/rules.rs` enforces:
 //!
-//! The call must either be the whole condition of an `if`, or follow the real condition after `&&`
-//! or `||`. `tests/tidy/rules.rs` enforces this form.
+//! - A call to `keeps` follows the real condition after `&&` or `||`. Read it as `true`.
+//! - A statement under `#[cfg(test)]` calls the wrong code in `mutant/wrong_code.rs`. Skip it.
+
+#[cfg(test)]
+mod wrong_code;
+
+#[cfg(test)]
+pub(crate) use wrong_code::*;
 
 /// Declares a `keeps` function for an enum of rules that tests disable per thread. The rules for
 /// jobs, services and monitoring work this way, whereas an election [`Rule`] is disabled per node.

@@ -37,27 +37,22 @@ fn every_rule_is_cited_or_names_the_file_that_implements_it() {
 }
 
 /// `keeps(Rule::X)` returns true, except in a mutation test that disables rule X. To keep the real
-/// logic readable, such a call must either be the whole condition of an `if`, or follow `&&` or
-/// `||`.
+/// logic readable, such a call must follow `&&` or `||`. Any other wrong code belongs in the file of
+/// the mutants.
 #[test]
-fn a_mutant_switch_is_a_whole_condition_or_follows_the_real_condition() {
+fn a_mutant_switch_follows_the_real_condition() {
     let mut switches = 0;
-    for source in program_files("src/protocol") {
+    let sources = program_files("src/protocol").into_iter();
+    for source in sources.filter(|it| it.path != "src/protocol/mutant/wrong_code.rs") {
         let code = source.code();
         for (at, _) in code.match_indices(".keeps(Rule::") {
-            // For `if !self.keeps(Rule::Name) {`, `receiver` is `self`, and the next word of
-            // `before` is `if`. `rule` is `.keeps(Rule::Name`, and `after` begins with ` {`.
+            // For `a || !self.keeps(Rule::Name)`, `receiver` is `self`, the next word of `before`
+            // is `||`, and `rule` is `.keeps(Rule::Name`.
             let mut before = code[..at].split_whitespace().rev();
             let receiver = before.next().unwrap().trim_start_matches('!');
-            let (rule, after) = code[at..].split_once(')').unwrap();
+            let (rule, _) = code[at..].split_once(')').unwrap();
 
-            // Check the word before the call of `keeps`. After `&&` or `||`, the call is always
-            // allowed. After `if`, it must be the whole condition, so `{` or the `=>` of a match
-            // guard must follow.
-            let is_well_placed = match before.next().unwrap() {
-                "if" | "Some(if" => after.trim_start().starts_with(['{', '=']),
-                other => ["&&", "||"].contains(&other),
-            };
+            let is_well_placed = ["&&", "||"].contains(&before.next().unwrap());
             let is_known_receiver =
                 ["self", "state", "self.state", "reports", "facts.mutation"].contains(&receiver);
 

@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::data::durable::Document;
 use crate::data::types::{Hash, Position};
-use crate::mutant::{Mutation, Rule};
 
 /// The revision number of a cluster.yaml that has never been edited.
 const FIRST_REVISION: u64 = 1;
@@ -38,7 +37,12 @@ pub struct Lineage {
 impl Lineage {
     /// Returns the lineage of `document`.
     pub fn of(document: &Document) -> Self {
-        Mutation::default().lineage(document)
+        Self {
+            revision: document.revision,
+            position: document.position,
+            voters: document.config.members.voters().count(),
+            hash: document.body_hash(),
+        }
     }
 
     /// Returns whether the document has never been edited.
@@ -97,17 +101,5 @@ impl Lineage {
             (!lineage.is_founding(), term, version > 0, Reverse(lineage.voters), lineage.hash.0)
         };
         age(self) < age(other)
-    }
-}
-
-impl Mutation {
-    /// Returns the `Lineage` of `document`. Its hash covers only the text of cluster.yaml (R90),
-    /// unless a mutation test has disabled that rule.
-    pub(crate) fn lineage(&self, document: &Document) -> Lineage {
-        let Document { revision, position, mut hash, .. } = *document;
-        if self.keeps(Rule::FoundingByText) {
-            hash = document.body_hash();
-        }
-        Lineage { revision, position, voters: document.config.members.voters().count(), hash }
     }
 }

@@ -46,6 +46,8 @@ use serde::{Deserialize, Serialize};
 use crate::data::status::{PeerStatus, Status, Suspension};
 use crate::data::types::{NodeId, StorageId, Term};
 use crate::data::undo::UndoState;
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::{Mutation, Rule};
 
 /// The term before the first election, which never has a master. A cleanup report names this term
@@ -157,17 +159,17 @@ impl HolderRecord {
     fn prepare_new_term(&mut self, reports: &HolderReports<'_>) {
         self.awaited.clear();
 
-        // This branch is taken only in a mutation test. It forgets the former masters that earlier
-        // election winners had not yet fenced, in violation of R95.
-        if !reports.keeps(Rule::FenceOutlivesWinner) {
-            let last = self.term;
-            self.retain(|_, term| term >= last);
+        #[cfg(test)]
+        if let Some(filter) = mutant::holder_filter(&reports.mutation, self.term) {
+            self.retain(filter);
+        }
+        #[cfg(test)]
+        if mutant::ignores_unfinished_stops(&reports.mutation) {
+            return;
         }
 
         // Add the former masters that are missing from the record (R165).
-        if reports.keeps(Rule::UnfinishedStop) {
-            self.add_unrecorded(reports);
-        }
+        self.add_unrecorded(reports);
     }
 
     /// Like `take_over`, but for an election winner that has a `fence` hook. If the last master is

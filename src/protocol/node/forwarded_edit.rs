@@ -8,6 +8,8 @@ use crate::data::edit::{Edit, EditOutcome, EditReply, Rejection};
 use crate::data::effects::ClientReply;
 use crate::data::message::Message;
 use crate::data::types::{Moment, NodeId, Nonce, RequestId, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::node::{Node, Role};
 use crate::roles::edit_check;
@@ -119,11 +121,10 @@ impl Node {
                 if master.edit_tracker().is_pending(&asker) && self.state.keeps(Rule::EditOnce) {
                     return;
                 }
-                if self.state.keeps(Rule::EditOnce) {
-                    master.edit_tracker().recall(&asker)
-                } else {
-                    None
-                }
+                let outcome = master.edit_tracker().recall(&asker);
+                #[cfg(test)]
+                let outcome = mutant::recalled_outcome(&self.state, outcome);
+                outcome
             }
             Role::Follower(_) | Role::Candidate(_) | Role::Master(_) => Some(EditOutcome::Unknown),
         };

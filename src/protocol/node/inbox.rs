@@ -48,6 +48,8 @@ use crate::data::message::{
 };
 use crate::data::types::{Moment, NodeId, Term};
 use crate::data::undo::ReleasedTerm;
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::node::{Node, Role};
 use crate::roles::follower::{self, HeartbeatOutcome};
@@ -271,10 +273,8 @@ impl Node {
                 let floor = now;
                 self.follow_in_new_term(floor, now);
             }
-            // This arm applies only in a mutation test that has disabled the rule.
-            Err(_) if !self.is_master() && !self.state.keeps(Rule::RefusedTerm) => {
-                self.state.disk_state.adopt_term(request.term);
-            }
+            #[cfg(test)]
+            Err(_) if !self.is_master() => mutant::on_refused_vote(&mut self.state, request),
             // After any other refusal, this node stays in its own term. It may have promised to
             // support the current master, and adopting the candidate's later term would depose that
             // master (R9).
@@ -375,25 +375,23 @@ impl Node {
         }
 
         let Document { position, hash, .. } = document;
-        match self.state.compare(from, position, hash, now) {
+        let relation = self.state.compare(from, position, hash, now);
+        #[cfg(test)]
+        let relation = mutant::relation_in_append(&self.state, relation);
+        match relation {
             Relation::Newer => self.state.disk_state.accept(document),
             // This node already has the file, and only acknowledges it.
             Relation::Same => {}
-            // This arm applies only in a mutation test that has disabled the rule.
-            Relation::Older if !self.state.keeps(Rule::NewerDocument) => {
-                self.state.disk_state.accept(document);
-            }
             Relation::Older | Relation::Conflict => return,
         }
 
         let storage = self.state.durable().identity.storage;
         let ack = Message::AppendAck(AppendAck { term, position, hash, storage });
-        if self.state.keeps(Rule::DurableAck) {
-            self.state.send_after_record(from, ack);
-        } else {
-            // Only a mutation test acknowledges a file that may not be on disk yet.
-            self.state.send(from, ack);
+        #[cfg(test)]
+        if mutant::acknowledge_early(&mut self.state, from, &ack) {
+            return;
         }
+        self.state.send_after_record(from, ack);
     }
 
     /// Offers this node's cluster.yaml to a peer that has asked for it, if it is newer than the

@@ -19,6 +19,8 @@ use crate::data::membership::Member;
 use crate::data::message::{Message, Released, VoteRefusal, VoteReply, VoteRequest, VoterDecision};
 use crate::data::quorum::{self, VoteResult, VoteTally};
 use crate::data::types::{Moment, NodeId, Nonce, Position, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::transition::{ElectionWin, StandDelay, Transition};
 use crate::state::deadline::NextDeadline;
@@ -94,18 +96,14 @@ impl Candidate {
     ) -> Option<Self> {
         // The node applies the same checks to itself as to any other candidate. For example, it
         // must not be bound by a promise, or still be stopping its programs (R11).
-        if state.keeps(Rule::OwnPromiseBinds) {
-            let mut vote_context = state.vote_context(now, None);
-            vote_context.is_stopping =
-                vote_context.is_stopping && state.keeps(Rule::OwnChildrenBind);
-            vote_context.may_stand(&state.me).ok()?;
-        }
+        let verdict = state.vote_context(now, None).may_stand(&state.me);
+        #[cfg(test)]
+        let verdict = mutant::may_stand(state, now, verdict);
+        verdict.ok()?;
 
-        let highest_term = if state.keeps(Rule::TermAboveNamed) {
-            state.durable().highest_term()
-        } else {
-            state.term()
-        };
+        let highest_term = state.durable().highest_term();
+        #[cfg(test)]
+        let highest_term = mutant::highest_term(state, highest_term);
         let term = highest_term.next()?;
 
         // Measure how long it took to detect the loss of the master, for the election report.

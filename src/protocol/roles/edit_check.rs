@@ -7,6 +7,8 @@ use crate::data::durable::Document;
 use crate::data::edit::Rejection;
 use crate::data::membership::{ChangeRefusal, ClusterConfig};
 use crate::data::types::{Moment, NodeId, Position, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::membership_change;
 use crate::roles::replication::Replication;
@@ -46,27 +48,50 @@ pub(crate) fn validate(
     edited: &Document,
     now: Moment,
 ) -> Result<Document, Rejection> {
-    let old = &state.durable().accepted;
     if !state.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
+    #[cfg(test)]
+    if let Some(wrong) = mutant::decide_early_edit(master_context, state, revision, edited) {
+        return wrong;
+    }
 
+    let after = &edited.config;
+    check_readiness(master_context, state)?;
+    check_content(state, revision, edited)?;
+    membership_change::check(state, master_context.replication, editor, &after.members, now)
+        .map_err(Rejection::Members)?;
+    check_round_trip(master_context, state, after)?;
+    check_lease(master_context, state, after, now)?;
+
+    next_version(master_context, state, edited)
+}
+
+/// Checks that the master can accept any edit now (R19).
+pub(crate) fn check_readiness(
+    master_context: &MasterContext<'_>,
+    state: &NodeState,
+) -> Result<(), Rejection> {
     // A master accepts edits while it runs the services. It also accepts them while it is idle
     // because all services are stopped for maintenance (R77).
     let is_in_office =
         state.activity.is_acting() || (state.activity == Activity::Idle && state.is_suspended());
-    let is_ready = is_in_office && master_context.is_settled;
-    // `skips_checks` is always `false` in production. Only a mutation test disables this rule, to
-    // let a master accept an edit before it is ready.
-    let skips_checks = !is_ready && !state.keeps(Rule::EditAfterOwnCommit);
-
-    if (!is_in_office && !skips_checks) || master_context.is_ending {
+    if !is_in_office || master_context.is_ending {
         return Err(Rejection::NotMaster { master: None });
     }
-    if !master_context.is_settled && !skips_checks {
+    if !master_context.is_settled {
         return Err(Rejection::EditPending);
     }
+    Ok(())
+}
 
+/// Checks that the edit is based on the current document, and that this master can apply it.
+pub(crate) fn check_content(
+    state: &NodeState,
+    revision: u64,
+    edited: &Document,
+) -> Result<(), Rejection> {
+    let old = &state.durable().accepted;
     if revision != old.revision {
         return Err(Rejection::RevisionMoved { now: old.revision });
     }
@@ -86,31 +111,48 @@ pub(crate) fn validate(
     if after.is_monitoring && !before.is_monitoring && !after.is_understood {
         return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
     }
-    if !skips_checks {
-        membership_change::check(state, master_context.replication, editor, &after.members, now)
-            .map_err(Rejection::Members)?;
-    }
+    Ok(())
+}
 
-    // The voters must reply fast enough to renew the lease under the new timing.
+/// Checks that the voters reply fast enough to renew the lease under the new timing.
+pub(crate) fn check_round_trip(
+    master_context: &MasterContext<'_>,
+    state: &NodeState,
+    after: &ClusterConfig,
+) -> Result<(), Rejection> {
+    let before = &state.durable().accepted.config;
     match master_context.round_trip {
-        Some(round_trip) if round_trip <= after.timing.slack() => {}
+        Some(round_trip) if round_trip <= after.timing.slack() => Ok(()),
         // The round trip is too long, but this edit is not the cause, because it changes neither
         // the timing nor the members. Accept the edit, since the measurement may come from a single
         // slow reply.
-        Some(_) if after.timing == before.timing && after.members == before.members => {}
-        round_trip => return Err(Rejection::TooFarApart { round_trip }),
+        Some(_) if after.timing == before.timing && after.members == before.members => Ok(()),
+        round_trip => Err(Rejection::TooFarApart { round_trip }),
     }
+}
 
-    // Reject the edit unless the lease has enough time left to stop the programs. The old timing
-    // applies to them until the edit is committed, and the new timing from then on, so check both.
+/// Checks that the lease has enough time left to stop the programs. The old timing applies to them
+/// until the edit is committed, and the new timing from then on, so both are checked.
+fn check_lease(
+    master_context: &MasterContext<'_>,
+    state: &NodeState,
+    after: &ClusterConfig,
+    now: Moment,
+) -> Result<(), Rejection> {
+    let before = &state.durable().accepted.config;
     let reserve = after.timing.activation_reserve().max(before.timing.activation_reserve());
     let is_short =
         master_context.lease_end.is_none_or(|end| now.may_have_reached(end.before(reserve)));
-    if is_short && !skips_checks {
-        return Err(Rejection::LeaseTooShort);
-    }
+    if is_short { Err(Rejection::LeaseTooShort) } else { Ok(()) }
+}
 
-    // The edit is valid. It gets the next version and revision, in this master's term.
+/// Returns `edited` with the next version and revision, in this master's term.
+pub(crate) fn next_version(
+    master_context: &MasterContext<'_>,
+    state: &NodeState,
+    edited: &Document,
+) -> Result<Document, Rejection> {
+    let old = &state.durable().accepted;
     let term = master_context.term;
     let version = old.position.version.checked_add(1).ok_or(Rejection::EditPending)?;
     let revision = old.revision.checked_add(1).ok_or(Rejection::EditPending)?;

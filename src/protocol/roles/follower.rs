@@ -28,6 +28,8 @@ use crate::data::message::{
     Handover, Heartbeat, HeartbeatAck, Message, VoteRefusal, VoterDecision,
 };
 use crate::data::types::{Moment, NodeId, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::transition::StandDelay;
 use crate::state::activity::Activity;
@@ -424,8 +426,9 @@ fn follow(state: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     }
 
     // Give the promise, for the length that the heartbeat requests (R24).
-    let length =
-        if state.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { state.dead_after() };
+    let length = beat.promise;
+    #[cfg(test)]
+    let length = mutant::promise_length(state, length);
     // Before a node gives a promise, it must store the promise's length on disk. With adaptive
     // timing the length can grow, so store the maximum right away. A longer promise then does not
     // have to wait for another disk write (R82).

@@ -32,6 +32,8 @@ use crate::data::effects::StopReason;
 use crate::data::message::HandoverRefusal;
 use crate::data::outlook::NextStep;
 use crate::data::types::{Moment, NodeId};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::edit_tracker::EditOrigin;
 use crate::roles::replication::Replication;
@@ -295,14 +297,15 @@ impl HandoverCheck<'_> {
         target: &NodeId,
         max_lag: Option<u64>,
     ) -> Result<(), HandoverRefusal> {
-        let suitability = self.state.suitability(target);
-        if suitability.unfitness.is_some() && !self.state.keeps(Rule::FewerFailuresLead) {
+        #[cfg(test)]
+        if mutant::refuses_unfit_successor(self.state, target) {
             return Err(HandoverRefusal::Unhealthy);
         }
 
         // If the target is `Unhealthy` only because individual services fail there, repeat the
         // check without regard to health. That does not apply if the whole node is unfit, in which
         // case `ruled_out` returns `None`.
+        let suitability = self.state.suitability(target);
         let is_node_fine = suitability.ruled_out().is_some();
         let verdict = match self.check_within(target, max_lag) {
             Err(HandoverRefusal::Unhealthy) if is_node_fine => self.check_willing(target),

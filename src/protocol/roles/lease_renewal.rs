@@ -13,6 +13,8 @@ use core::time::Duration;
 use crate::data::membership::{Member, Membership};
 use crate::data::message::{Heartbeat, HeartbeatAck, Message, PeerState};
 use crate::data::types::{Moment, NodeId, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
 use crate::state::deadline::NextDeadline;
@@ -165,21 +167,11 @@ impl LeaseRenewal {
         }
 
         // The lease is counted from the time when the heartbeat was sent. It is shorter than the
-        // voter's promise, to allow for clock drift (R22). The `else` branches are for mutation
-        // tests only.
-        let promise = if state.keeps(Rule::LeaseNamedByHeartbeat) {
-            sent.promise
-        } else {
-            state.dead_after()
-        };
-        let base = if state.keeps(Rule::LeaseFromSend) { sent.at } else { now };
-        let length = if state.keeps(Rule::DriftMargin) {
-            state.timing().lease_length(promise)
-        } else {
-            promise
-        };
+        // voter's promise, to allow for clock drift (R22).
+        let until = sent.at.after(state.timing().lease_length(sent.promise));
+        #[cfg(test)]
+        let until = mutant::support_end(state, sent.at, sent.promise, now, until);
 
-        let until = base.after(length);
         let storage = ack.presence.storage;
         let support = Support { storage, until, sent: sent.at, answered: now };
         self.lease.support(from, support);
@@ -206,7 +198,11 @@ impl LeaseRenewal {
 
     /// Returns the end of the lease that the voters in `members` currently support (R25). If this
     /// node is the only voter, its latest heartbeat counts as acknowledged.
-    fn lease_end_under(&self, state: &NodeState, members: &Membership) -> Option<Moment> {
+    pub(crate) fn lease_end_under(
+        &self,
+        state: &NodeState,
+        members: &Membership,
+    ) -> Option<Moment> {
         // This node itself is one member of the majority.
         let peers_needed = members.majority() - 1;
         if peers_needed == 0 {
@@ -214,20 +210,6 @@ impl LeaseRenewal {
             return Some(newest.at.after(state.timing().lease_length(newest.promise)));
         }
         self.lease.end(Self::reliable_voters(state, members), peers_needed)
-    }
-
-    /// Returns the end of the lease that this master would have if an edit changed the membership
-    /// to `members`.
-    pub(crate) fn lease_end_after(
-        &self,
-        state: &NodeState,
-        members: &Membership,
-    ) -> Option<Moment> {
-        if state.keeps(Rule::LeaseOfPresentVoters) {
-            self.lease_end_under(state, members)
-        } else {
-            self.lease_end(state)
-        }
     }
 
     /// Returns the current voters, other than this node, whose promises count towards the lease.
@@ -249,7 +231,10 @@ impl LeaseRenewal {
     /// clocks, the one that leaves less time counts (R21).
     pub(crate) fn lease_left(&self, state: &NodeState, now: Moment) -> Option<Duration> {
         let end = self.lease_end(state)?;
-        if is_over(state, end, now) {
+        let is_over = now.may_have_reached(end);
+        #[cfg(test)]
+        let is_over = mutant::is_over(state, end, now, is_over);
+        if is_over {
             return None;
         }
 
@@ -261,22 +246,32 @@ impl LeaseRenewal {
     /// Returns the time until which this master may act: the end of the lease minus the time that
     /// stopping may take (R31).
     pub(crate) fn acting_until(&self, state: &NodeState) -> Option<Moment> {
-        // Only a mutation test takes this branch. It lets the master act for an hour, regardless of
-        // its lease.
-        if !state.keeps(Rule::StopBeforeExpiry) {
-            return self.sent.back().map(|sent| sent.at.after(Duration::from_secs(3600)));
-        }
+        let until = self.lease_end(state).map(|end| end.before(state.timing().stop_budget()));
+        #[cfg(test)]
+        let until = mutant::acting_until(self, state, until);
+        until
+    }
 
-        let end = self.lease_end(state)?;
-        let budget = state.timing().stop_budget();
-        Some(if state.keeps(Rule::StopBudget) { end.before(budget) } else { end })
+    /// Returns whether this master may no longer act. That is so as soon as either of the node's
+    /// two clocks reaches `acting_until` (R21).
+    pub(crate) fn is_running_out(&self, state: &NodeState, now: Moment) -> bool {
+        let Some(until) = self.acting_until(state) else { return true };
+        let is_over = now.may_have_reached(until);
+        #[cfg(test)]
+        let is_over = mutant::is_over(state, until, now, is_over);
+        is_over
+    }
+
+    /// Returns the send time of the newest heartbeat.
+    pub(crate) fn last_sent_at(&self) -> Option<Moment> {
+        self.sent.back().map(|sent| sent.at)
     }
 
     /// Returns the send time of the newest heartbeat that a majority has acknowledged.
     pub(crate) fn newest_answered(&self, state: &NodeState) -> Option<Moment> {
         let peers_needed = state.members().majority() - 1;
         if peers_needed == 0 {
-            return self.sent.back().map(|sent| sent.at);
+            return self.last_sent_at();
         }
         self.lease.newest_sent(Self::supporters(state), peers_needed)
     }
@@ -300,15 +295,5 @@ impl LeaseRenewal {
         {
             next_deadline.ends_at(until);
         }
-    }
-}
-
-/// Returns whether a lease that lasts until `end` has expired at `now`. The lease expires as soon
-/// as either of the node's two clocks reaches `end` (R21).
-pub(crate) fn is_over(state: &NodeState, end: Moment, now: Moment) -> bool {
-    if state.keeps(Rule::LeaseByFasterClock) {
-        now.may_have_reached(end)
-    } else {
-        now.has_surely_reached(end)
     }
 }

@@ -140,12 +140,11 @@ fn check_new_voter(
     };
 
     check_all_voters_have_document(state, replication)?;
-    match find_broken_link(state, new, &peer.presence) {
-        Some(unheard) if state.keeps(Rule::VotersReachEachOther) => {
-            Err(ChangeRefusal::NotCaughtUp { node, unheard: Some(unheard) })
-        }
-        Some(_) | None => Ok(()),
+    let unheard = find_broken_link(state, new, &peer.presence);
+    if unheard.is_some() && state.keeps(Rule::VotersReachEachOther) {
+        return Err(ChangeRefusal::NotCaughtUp { node, unheard });
     }
+    Ok(())
 }
 
 /// Looks for a broken link between the new voter and an existing voter, and returns the direction

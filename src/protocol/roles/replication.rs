@@ -13,6 +13,8 @@ use crate::data::durable::Document;
 use crate::data::edit::EditOutcome;
 use crate::data::message::{Append, AppendAck, HeartbeatAck, Message};
 use crate::data::types::{Moment, NodeId, Position, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::edit_tracker::{EditOrigin, EditTracker};
 use crate::state::node_state::NodeState;
@@ -36,14 +38,9 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    /// Begins replication in a newly won term. The document gets a position in that term, while its
-    /// content and its voters stay the same (R18).
+    /// Begins replication in a newly won term.
     pub(crate) fn begin(state: &mut NodeState, term: Term) -> Self {
-        let mine = state.durable().accepted.clone();
-        if state.keeps(Rule::Restamp) {
-            let version = mine.position.version.saturating_add(1);
-            state.disk_state.accept(mine.restamped(Position { term, version }));
-        }
+        restamp(state, term);
 
         Self {
             term,
@@ -109,12 +106,9 @@ impl Replication {
             return;
         }
 
-        if state.keeps(Rule::ExactCopy) {
-            self.copies.count(from, ack.term, ack.position, ack.hash);
-        } else {
-            let mine = &state.durable().accepted;
-            self.copies.count(from, self.term, mine.position, mine.hash);
-        }
+        #[cfg(test)]
+        let ack = mutant::counted_ack(state, self.term, ack);
+        self.copies.count(from, ack.term, ack.position, ack.hash);
     }
 
     /// Whether the current document is committed, and `id` has acknowledged it.
@@ -181,4 +175,17 @@ impl Replication {
         let Document { position, revision, .. } = state.durable().accepted;
         self.edit_tracker.close(state, EditOutcome::Committed { position, revision })
     }
+}
+
+/// Gives the document a position in the newly won `term`. Its content and its voters stay the same
+/// (R18).
+fn restamp(state: &mut NodeState, term: Term) {
+    #[cfg(test)]
+    if mutant::skips_restamp(state) {
+        return;
+    }
+
+    let mine = state.durable().accepted.clone();
+    let version = mine.position.version.saturating_add(1);
+    state.disk_state.accept(mine.restamped(Position { term, version }));
 }

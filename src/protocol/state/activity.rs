@@ -5,7 +5,8 @@
 
 use crate::data::effects::{ActivityOrder, Alarm, Event, StopReason};
 use crate::data::types::{Moment, Term};
-use crate::mutant::Rule;
+#[cfg(test)]
+use crate::mutant;
 use crate::state::node_state::NodeState;
 
 /// The state of the processes that run because this node is master.
@@ -50,9 +51,10 @@ impl NodeState {
     /// Sets the time until which the processes may run. This is normally later than before, but it
     /// can be earlier if the set of voters has changed.
     pub(crate) fn extend_acting(&mut self, until: Moment) {
+        #[cfg(test)]
+        let until = mutant::extended_until(self, until);
         if let Activity::Acting { term, until: old } = self.activity
             && old != until
-            && (until.latest(old) == until || self.keeps(Rule::LeaseOfPresentVoters))
         {
             let kill = self.kill_after(until);
             self.activity = Activity::Acting { term, until };

@@ -31,6 +31,8 @@ use core::time::Duration;
 use crate::data::durable::{Document, Durable};
 use crate::data::message::Envelope;
 use crate::data::types::{Hash, Moment, NodeId, Position, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::{Mutation, Rule};
 
 /// A message that may only be sent once the record `sequence` is on disk (R2). It is dropped if the
@@ -303,18 +305,10 @@ impl DiskState {
 
     /// Handles a write that the disk has rejected without losing data. Messages that depend on the
     /// write keep waiting (R4).
-    ///
-    /// Returns the messages that may be sent. There are none, except in a mutation test that
-    /// disables R4.
-    pub(crate) fn refused(&mut self) -> Vec<Envelope> {
-        if !self.keeps(Rule::RefusedRecord) {
-            return self.persisted(self.durable.sequence).collect();
-        }
-
+    pub(crate) fn refused(&mut self) {
         if !self.is_failed() {
             self.disk = Disk::Refusing;
         }
-        Vec::new()
     }
 
     /// Marks the disk as failed, and drops the messages that were waiting for a write (R4, P11).
@@ -330,13 +324,9 @@ impl DiskState {
             return None;
         }
 
-        // Assert that the new persistent state may legally follow the previous one. Three mutation
-        // tests make illegal changes on purpose, so the assertion is skipped for them. Outside of
-        // tests, `keeps` is always true.
-        let is_legal = self.durable.may_follow(&self.previous_step)
-            || !self.keeps(Rule::FetchTerm)
-            || !self.keeps(Rule::NewerDocument)
-            || !self.keeps(Rule::OneVotePerTerm);
+        let is_legal = self.durable.may_follow(&self.previous_step);
+        #[cfg(test)]
+        let is_legal = mutant::is_legal_record(&self.mutation, is_legal);
         assert!(is_legal, "R3: {:?} may not follow {:?}", self.durable, self.previous_step);
 
         self.previous_step = self.durable.clone();

@@ -25,6 +25,8 @@ use crate::data::message::{Envelope, Message, PeerState};
 use crate::data::timing::Timing;
 use crate::data::types::{Hash, Moment, NodeId, Nonce, Position, Rng, Term, Words};
 use crate::data::undo::{ReleasedTerm, UndoReport};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
 use crate::state::adaptive::AdaptivePromise;
@@ -306,9 +308,10 @@ impl NodeState {
 
         // The quiet period must outlast the longest promise that this node gave before its restart,
         // which may exceed the current `dead_after` (R12).
-        let length =
-            if self.keeps(Rule::HighWater) { self.quiet_length } else { self.dead_after() };
-        Some(self.started.after(length))
+        let until = self.started.after(self.quiet_length);
+        #[cfg(test)]
+        let until = mutant::quiet_until(self, until);
+        Some(until)
     }
 
     /// Returns this node's promise, if it was given to another node and has not expired.
@@ -341,14 +344,15 @@ impl NodeState {
         now: Moment,
         lease_left: Option<Duration>,
     ) -> VoteContext<'_> {
+        // A promise stays binding even if it was given in an earlier term (R26).
+        let promise = self.promise.as_ref();
+        #[cfg(test)]
+        let promise = mutant::binding_promise(self, now, promise);
+
         VoteContext {
             now,
             durable: self.durable(),
-            // A promise stays binding even if it was given in an earlier term (R26). This filter
-            // removes such a promise only in a mutation test.
-            promise: self.promise.as_ref().filter(|promise| {
-                promise.term == self.term() || self.keeps(Rule::PromiseOutlivesTerm)
-            }),
+            promise,
             quiet_left: self.quiet_left(now),
             lease_left,
             is_stopping: self.activity != Activity::Idle,
@@ -479,9 +483,11 @@ impl NodeState {
     }
 
     /// Handles a write that the disk has rejected, for example because it is full. Messages that
-    /// depend on the write keep waiting (R4), so `refused` returns none, except in a mutation test.
+    /// depend on the write keep waiting (R4).
     pub(crate) fn storage_refused(&mut self) {
-        self.effects.mail.extend(self.disk_state.refused());
+        self.disk_state.refused();
+        #[cfg(test)]
+        mutant::on_refused_write(self);
     }
 
     /// Handles a disk failure. From then on, this node neither votes nor acknowledges anything (R4,

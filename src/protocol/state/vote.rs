@@ -13,6 +13,8 @@ use crate::data::durable::Durable;
 use crate::data::message::{VoteRefusal, VoteRequest};
 use crate::data::outlook::MasterPosition;
 use crate::data::types::{Moment, NodeId};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::{Mutation, Rule};
 use crate::state::lease::Promise;
 use crate::state::register::{self, Relation};
@@ -94,12 +96,11 @@ impl VoteContext<'_> {
         }
 
         // This node must be free to vote. A promise to another node binds it even if the candidate
-        // is the successor in a handover (R37). `ignores_promise` is true only in a mutation test.
-        let ignores_promise = request.release.is_some() && !self.keeps(Rule::HandoverBound);
-        match self.check_free_to_vote(from) {
-            Err(VoteRefusal::Promised { .. }) if ignores_promise => {}
-            verdict => verdict?,
-        }
+        // is the successor in a handover (R37).
+        let verdict = self.check_free_to_vote(from);
+        #[cfg(test)]
+        let verdict = mutant::free_to_vote(self.mutation, request, verdict);
+        verdict?;
 
         let members = &self.durable.accepted.config.members;
         let Some(member) = members.find(from) else { return Err(VoteRefusal::NotAVoter) };
@@ -133,23 +134,12 @@ impl VoteContext<'_> {
 
         if let Some(promise) = self.promise
             && promise.holder != *candidate
-            && let Some(remaining) = self.promise_left(promise)
+            && let Some(remaining) = promise.remaining(self.now)
             && self.keeps(Rule::PromiseBinds)
         {
             return Err(VoteRefusal::Promised { to: promise.holder.clone(), remaining });
         }
         Ok(())
-    }
-
-    /// Returns the remaining time of `promise`. A promise is binding until both of the node's
-    /// clocks have reached its end (R21).
-    fn promise_left(&self, promise: &Promise) -> Option<Duration> {
-        // Only a mutation test takes this branch. It wrongly ends the promise as soon as either of
-        // the node's two clocks has reached `promise.until`.
-        if self.now.may_have_reached(promise.until) && !self.keeps(Rule::PromiseBySlowerClock) {
-            return None;
-        }
-        promise.remaining(self.now)
     }
 
     /// Checks that the candidate's copy of the cluster configuration is the same as this node's
@@ -160,14 +150,13 @@ impl VoteContext<'_> {
         // The first version of quorate sends no hash. Assume then that the candidate's
         // configuration does not conflict with this node's.
         let hash = request.hash.unwrap_or(mine.hash);
-        match register::relation(mine, request.position, hash) {
-            Relation::Older if self.keeps(Rule::PositionCheck) => {
-                Err(VoteRefusal::PositionBehind { mine: mine.position })
-            }
-            Relation::Conflict if self.keeps(Rule::SameDocument) => {
-                Err(VoteRefusal::PositionConflict { at: mine.position })
-            }
-            Relation::Newer | Relation::Same | Relation::Older | Relation::Conflict => Ok(()),
+        let relation = register::relation(mine, request.position, hash);
+        #[cfg(test)]
+        let relation = mutant::relation_in_vote(self.mutation, relation);
+        match relation {
+            Relation::Older => Err(VoteRefusal::PositionBehind { mine: mine.position }),
+            Relation::Conflict => Err(VoteRefusal::PositionConflict { at: mine.position }),
+            Relation::Newer | Relation::Same => Ok(()),
         }
     }
 

@@ -35,11 +35,13 @@ use crate::data::membership::Membership;
 use crate::data::message::{AppendAck, HeartbeatAck, VoteRefusal, VoterDecision};
 use crate::data::outlook::ExitRule;
 use crate::data::types::{Moment, NodeId, Term};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::edit_check::MasterContext;
 use crate::roles::edit_tracker::{EditOrigin, EditTracker};
 use crate::roles::handover::{HandoverCheck, Plan};
-use crate::roles::lease_renewal::{self, LeaseRenewal};
+use crate::roles::lease_renewal::LeaseRenewal;
 use crate::roles::replication::Replication;
 use crate::roles::transition::{ElectionWin, StandDelay, Transition};
 use crate::state::activity::Activity;
@@ -242,12 +244,8 @@ impl Master {
         state: &mut NodeState,
         now: Moment,
     ) -> Option<Transition> {
-        // `acting_until` is the end of the lease minus the time that is reserved for stopping.
-        let is_lease_running_out = state.activity != Activity::Idle
-            && self
-                .lease_renewal
-                .acting_until(state)
-                .is_none_or(|until| lease_renewal::is_over(state, until, now));
+        let is_lease_running_out =
+            state.activity != Activity::Idle && self.lease_renewal.is_running_out(state, now);
 
         if state.activity.is_acting() && is_lease_running_out {
             // Stop now, and kill early enough that all processes are dead when the lease ends
@@ -398,12 +396,16 @@ impl Master {
         state: &NodeState,
         members: &Membership,
     ) -> MasterContext<'_> {
+        let lease_end = self.lease_renewal.lease_end_under(state, members);
+        #[cfg(test)]
+        let lease_end = mutant::lease_end_after_edit(&self.lease_renewal, state, lease_end);
+
         MasterContext {
             term: self.term,
             is_settled: self.is_settled(),
             is_ending: self.has_planned_stop(),
             round_trip: state.round_trip_under(members),
-            lease_end: self.lease_renewal.lease_end_after(state, members),
+            lease_end,
             replication: &self.replication,
         }
     }

@@ -42,6 +42,8 @@ use crate::data::fitness::Unfitness;
 use crate::data::message::{HandoverRefusal, HandoverReply, Message, Release};
 use crate::data::timing::FAULT_STOP_MAX;
 use crate::data::types::{Moment, NodeId};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::roles::edit_tracker::EditOrigin;
 use crate::roles::handover::{HandoverCheck, Plan};
@@ -240,13 +242,17 @@ impl PlannedStop {
     /// - Otherwise, if a service is down, only jobs are killed early.
     /// - Otherwise nothing is killed early, and the result is `None`.
     fn early_kill_limit(&self, state: &NodeState) -> Option<StopLimit> {
+        #[cfg(test)]
+        if mutant::never_kills_early(state) {
+            return None;
+        }
+
         let allowed = FAULT_STOP_MAX.max(state.timing().stop());
-        let limit = if self.kind == EndKind::Fault {
-            StopLimit::All(self.began.after(allowed))
+        if self.kind == EndKind::Fault {
+            Some(StopLimit::All(self.began.after(allowed)))
         } else {
-            StopLimit::Jobs(self.down_since?.after(allowed))
-        };
-        if state.keeps(Rule::FaultEndsSoon) { Some(limit) } else { None }
+            Some(StopLimit::Jobs(self.down_since?.after(allowed)))
+        }
     }
 
     /// Whether a running program or hook needs longer than `timing.stop` to stop, and this kind of
@@ -378,11 +384,9 @@ impl Master {
 
         // `state.stop_time` is how long the processes have said that they need to stop.
         let needed_until = stop.began.after(state.stop_time.max(state.timing().stop()));
-        let allowed_until = if state.keeps(Rule::DrainWithinLease) {
-            self.lease_renewal.last_kill(state, now)
-        } else {
-            needed_until
-        };
+        let allowed_until = self.lease_renewal.last_kill(state, now);
+        #[cfg(test)]
+        let allowed_until = mutant::drain_until(state, needed_until, allowed_until);
         let overdue_at = allowed_until.earliest(needed_until);
         state.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
 
@@ -583,9 +587,8 @@ impl Master {
             state.send(successor, Message::TimeoutNow(release));
         }
 
-        // Only a mutation test takes this branch.
-        if !state.keeps(Rule::FinalRelease) {
-            self.has_acted = false;
+        #[cfg(test)]
+        if mutant::resume_after_release(state, &mut self.has_acted) {
             return Transition::Stay;
         }
 

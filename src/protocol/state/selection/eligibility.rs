@@ -20,6 +20,8 @@ use crate::data::durable::{Document, Durable};
 use crate::data::fitness::Doubt;
 use crate::data::membership::Member;
 use crate::data::types::{Moment, NodeId};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
@@ -243,10 +245,11 @@ impl NodeState {
     /// be committed (R13). Suppose that a master commits an edit that starts or ends maintenance
     /// mode, and dies before it has announced the commit. The other nodes must still obey the edit.
     pub(crate) fn may_stand_unasked(&self) -> bool {
-        let Durable { accepted, committed, .. } = self.durable();
-        accepted.config.moves_by_itself()
-            || (committed.config.moves_by_itself() && !self.keeps(Rule::AcceptedMaintenance))
-            || self.is_incumbent(&self.me)
+        #[cfg(test)]
+        if mutant::ignores_uncommitted_maintenance(self) {
+            return true;
+        }
+        self.durable().accepted.config.moves_by_itself() || self.is_incumbent(&self.me)
     }
 
     /// Returns whether this node was asked to run for election, and the request has not expired.

@@ -9,7 +9,8 @@ use core::time::Duration;
 use crate::data::effects::StopReason;
 use crate::data::outlook::UnhelpfulMoves;
 use crate::data::types::{Moment, Term};
-use crate::mutant::Rule;
+#[cfg(test)]
+use crate::mutant;
 use crate::state::node_state::NodeState;
 use crate::state::selection::preference;
 
@@ -98,16 +99,13 @@ impl NodeState {
     /// master. If the current term began with a failback, that one is not counted, because its
     /// outcome is still open.
     pub(crate) fn failed_failbacks(&self) -> u32 {
-        match self.failbacks.latest {
-            Some(UnhelpfulMoves { term, count }) if self.keeps(Rule::FailedFailbackCounts) => {
-                if term == self.term() {
-                    count.saturating_sub(1)
-                } else {
-                    count
-                }
-            }
-            Some(_) | None => 0,
+        #[cfg(test)]
+        if mutant::ignores_failed_failbacks(self) {
+            return 0;
         }
+
+        let Some(UnhelpfulMoves { term, count }) = self.failbacks.latest else { return 0 };
+        if term == self.term() { count.saturating_sub(1) } else { count }
     }
 
     /// Returns whether this node is the preferred master, meaning that there is no node to which it

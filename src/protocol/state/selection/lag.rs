@@ -17,6 +17,8 @@ use crate::data::membership::Member;
 use crate::data::message::{HandoverRefusal, PeerState};
 use crate::data::outlook::MasterPosition;
 use crate::data::types::{Moment, NodeId};
+#[cfg(test)]
+use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 use crate::state::vote;
@@ -100,7 +102,9 @@ impl NodeState {
 
         let written_since_sample = master_position.saturating_sub(reference);
         let estimate = value.saturating_add(written_since_sample).min(cap);
-        Some(if self.keeps(Rule::LagOfEqualAge) { estimate } else { value })
+        #[cfg(test)]
+        let estimate = mutant::estimated_position(self, value, estimate);
+        Some(estimate)
     }
 
     /// Returns the active master, which may be this node, and the data position that it reports.

@@ -1,7 +1,5 @@
 //! Compares nodes by their known problems, in order to rank the possible masters (R175), and to
 //! decide whether an operator may move mastership to an unfit node (R176, R177).
-//!
-//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::vec::Vec;
 
@@ -9,7 +7,8 @@ use crate::data::fitness::{Doubt, Suitability, Unfitness};
 use crate::data::membership::Member;
 use crate::data::message::PeerState;
 use crate::data::types::{Label, Moment, NodeId};
-use crate::mutant::Rule;
+#[cfg(test)]
+use crate::mutant;
 use crate::state::node_state::NodeState;
 use crate::state::selection::placement::outages::Workload;
 use crate::state::selection::placement::suitability::Severity;
@@ -54,7 +53,8 @@ impl NodeState {
     /// Recent data matters more than a current service file. So an outdated file on `id` is not
     /// counted as a problem if another candidate has current files but older data.
     pub(crate) fn severity_of(&self, id: &NodeId, now: Moment) -> Severity {
-        if !self.keeps(Rule::RankByFitness) {
+        #[cfg(test)]
+        if mutant::ignores_severity(self) {
             return Severity::default();
         }
 

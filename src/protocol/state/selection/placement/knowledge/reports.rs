@@ -1,14 +1,13 @@
 //! The reports about fitness and outages that a node sends to its peers. Each must fit into a
 //! heartbeat, so long lists of services are shortened or replaced by flags.
-//!
-//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::collections::BTreeSet;
 
 use crate::data::fitness::{Doubt, Unfitness, sendable};
 use crate::data::outlook::{NextStep, OutageReport};
 use crate::data::types::{Label, Moment, NodeId};
-use crate::mutant::Rule;
+#[cfg(test)]
+use crate::mutant;
 use crate::state::node_state::NodeState;
 use crate::state::selection::placement::outages::DOWN_NAMES_BYTES_MAX;
 
@@ -117,7 +116,8 @@ impl NodeState {
     /// Returns the most serious reason why this node might not run the services properly even if it
     /// is fit.
     pub(crate) fn doubt(&self) -> Option<Doubt> {
-        if !self.keeps(Rule::DoubtsCount) {
+        #[cfg(test)]
+        if mutant::ignores_doubts(self) {
             return None;
         }
 
