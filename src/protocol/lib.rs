@@ -15,7 +15,8 @@
 //! promises: a voter that acknowledges a heartbeat promises not to elect another master for a given
 //! time. A single replicated document, cluster.yaml, takes the place of Raft's log.
 //!
-//! Start with the example message exchanges in `tests/transcripts`, then read [`node::Node::step`].
+//! [`state::safety`] explains why there are never two masters, and names the code of each step. For
+//! the rest, read the example message exchanges in `tests/transcripts`, then [`node::Node::step`].
 //! In `contrib/doc/internals`, terms.md defines the terminology, and rules.md lists the rules that
 //! comments cite by number, such as R1.
 //!

@@ -30,7 +30,7 @@ pub(crate) fn support_end(
     correct: Moment,
 ) -> Moment {
     let timing = state.timing();
-    match state.disk_state.mutation.broken {
+    match broken_rule(state) {
         Some(Rule::LeaseNamedByHeartbeat) => sent_at.after(timing.lease_length(state.dead_after())),
         Some(Rule::LeaseFromSend) => now.after(timing.lease_length(promise)),
         Some(Rule::DriftMargin) => sent_at.after(promise),
@@ -45,7 +45,7 @@ pub(crate) fn acting_until(
 ) -> Option<Moment> {
     const HOUR: Duration = Duration::from_secs(3600);
 
-    match state.disk_state.mutation.broken {
+    match broken_rule(state) {
         Some(Rule::StopBeforeExpiry) => Some(renewal.last_sent_at()?.after(HOUR)),
         Some(Rule::StopBudget) => renewal.lease_end(state),
         _ => correct,
@@ -66,7 +66,7 @@ pub(crate) fn lease_end_after_edit(
 
 /// The mutant never moves the deadline of its processes to an earlier time.
 pub(crate) fn extended_until(state: &NodeState, correct: Moment) -> Moment {
-    if let Activity::Acting { until: old, .. } = state.activity
+    if let Activity::Acting { until: old, .. } = state.safety.activity
         && correct.latest(old) != correct
         && !state.keeps(Rule::LeaseOfPresentVoters)
     {
@@ -86,7 +86,7 @@ pub(crate) fn binding_promise<'a>(
     now: Moment,
     correct: Option<&'a Promise>,
 ) -> Option<&'a Promise> {
-    match state.disk_state.mutation.broken {
+    match broken_rule(state) {
         Some(Rule::PromiseOutlivesTerm) => correct.filter(|it| it.term == state.term()),
         Some(Rule::PromiseBySlowerClock) => correct.filter(|it| !now.may_have_reached(it.until)),
         _ => correct,
@@ -120,7 +120,7 @@ pub(crate) fn relation_in_vote(mutation: &Mutation, correct: Relation) -> Relati
 
 pub(crate) fn on_refused_vote(state: &mut NodeState, request: &VoteRequest) {
     if !state.keeps(Rule::RefusedTerm) {
-        state.disk_state.adopt_term(request.term);
+        state.safety.disk_state.adopt_term(request.term);
     }
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn may_stand(
     now: Moment,
     correct: Result<(), VoteRefusal>,
 ) -> Result<(), VoteRefusal> {
-    match state.disk_state.mutation.broken {
+    match broken_rule(state) {
         Some(Rule::OwnPromiseBinds) => Ok(()),
         Some(Rule::OwnChildrenBind) => {
             VoteContext { is_stopping: false, ..state.vote_context(now, None) }.may_stand(&state.me)
@@ -151,7 +151,7 @@ pub(crate) fn ignores_uncommitted_maintenance(state: &NodeState) -> bool {
 pub(crate) fn on_refused_write(state: &mut NodeState) {
     if !state.keeps(Rule::RefusedRecord) {
         let sequence = state.durable().sequence;
-        state.effects.mail.extend(state.disk_state.persisted(sequence));
+        state.effects.mail.extend(state.safety.disk_state.persisted(sequence));
     }
 }
 
@@ -287,4 +287,8 @@ pub(crate) fn ignores_doubts(state: &NodeState) -> bool {
 
 pub(crate) fn ignores_failed_failbacks(state: &NodeState) -> bool {
     !state.keeps(Rule::FailedFailbackCounts)
+}
+
+fn broken_rule(state: &NodeState) -> Option<Rule> {
+    state.safety.disk_state.mutation.broken
 }

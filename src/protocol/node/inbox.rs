@@ -130,7 +130,7 @@ impl Node {
     /// Returns whether `peer` is the last master that this node has recognized, and `term` is the
     /// term of that mastership.
     fn is_recognized_master(&self, peer: &NodeId, term: Term) -> bool {
-        self.state.master_of.as_ref() == Some(&(term, peer.clone()))
+        self.state.safety.master_of.as_ref() == Some(&(term, peer.clone()))
     }
 
     /// Makes this node a follower, which may run for election again after the normal delay.
@@ -260,7 +260,7 @@ impl Node {
         match &verdict {
             // Give the candidate time to win before this node runs for election itself.
             Ok(()) => {
-                self.state.disk_state.enter_term(request.term, Some(from));
+                self.state.safety.disk_state.enter_term(request.term, Some(from));
                 let floor = now.after(self.state.timing().vote_limit());
                 self.follow_in_new_term(floor, now);
             }
@@ -269,7 +269,7 @@ impl Node {
             Err(VoteRefusal::PositionBehind { .. } | VoteRefusal::DataBehind { .. })
                 if request.term > self.state.term() =>
             {
-                self.state.disk_state.adopt_term(request.term);
+                self.state.safety.disk_state.adopt_term(request.term);
                 let floor = now;
                 self.follow_in_new_term(floor, now);
             }
@@ -379,7 +379,7 @@ impl Node {
         #[cfg(test)]
         let relation = mutant::relation_in_append(&self.state, relation);
         match relation {
-            Relation::Newer => self.state.disk_state.accept(document),
+            Relation::Newer => self.state.safety.disk_state.accept(document),
             // This node already has the file, and only acknowledges it.
             Relation::Same => {}
             Relation::Older | Relation::Conflict => return,
@@ -418,11 +418,11 @@ impl Node {
         }
 
         let may_accept = document.config.cluster == self.state.durable().identity.cluster
-            && self.state.activity == Activity::Idle
+            && self.state.safety.activity == Activity::Idle
             && !self.state.is_storage_failed()
             && !self.is_master();
         if may_accept && self.state.compare(from, position, hash, now) == Relation::Newer {
-            self.state.disk_state.accept(document);
+            self.state.safety.disk_state.accept(document);
             if matches!(self.role, Role::Candidate(_)) {
                 self.become_follower(now);
             }
@@ -466,7 +466,7 @@ impl Node {
         let is_valid = is_authorized && is_for_me && !is_duplicate;
 
         let can_run = matches!(self.role, Role::Follower(_))
-            && self.state.activity == Activity::Idle
+            && self.state.safety.activity == Activity::Idle
             && self.state.is_able();
         if !is_valid || !can_run {
             return;

@@ -180,12 +180,12 @@ impl Node {
             Input::PersistRefused => self.state.storage_refused(),
             Input::PersistFailed { error } => self.state.storage_failed(error, now),
             Input::Withdraw { reason } => {
-                self.state.withdrawn = Some(reason);
+                self.state.safety.withdrawn = Some(reason);
                 if matches!(self.role, Role::Candidate(_)) {
                     self.enter_role(Transition::Follow(StandDelay::from(now)), now);
                 }
             }
-            Input::Resume => self.state.withdrawn = None,
+            Input::Resume => self.state.safety.withdrawn = None,
             Input::Stopped { term } => self.state.stopped(term),
             Input::Undo(report) => self.state.set_undo(report, now),
             Input::StopTime(stop_time) => self.state.stop_time = stop_time,
@@ -242,7 +242,7 @@ impl Node {
     /// Disables `rule` in this node, for mutation tests.
     #[cfg(test)]
     pub fn without(mut self, rule: Rule) -> Self {
-        self.state.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
+        self.state.safety.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
         self
     }
 
@@ -250,7 +250,7 @@ impl Node {
     /// makes outside of `step`.
     #[cfg(test)]
     pub(crate) fn mutation(&self) -> &crate::mutant::Mutation {
-        &self.state.disk_state.mutation
+        &self.state.safety.disk_state.mutation
     }
 
     /// Restores the hold-off that began when the previous process stepped down. For the duration
@@ -481,7 +481,7 @@ impl Node {
     pub(crate) fn stopping_master(&self, now: Moment) -> Option<&NodeId> {
         let state = &self.state;
         if let Role::Master(master) = &self.role {
-            let is_in_time = master.has_planned_stop() && !state.activity.is_overdue();
+            let is_in_time = master.has_planned_stop() && !state.safety.activity.is_overdue();
             return is_in_time.then_some(&state.me);
         }
 
@@ -554,7 +554,7 @@ impl Node {
 
         // Wake up when the stop would become overdue. That is the kill deadline plus the time for
         // killing and the safety margin, by when every process should be dead.
-        if let Activity::Stopping { kill, is_overdue: false, .. } = self.state.activity {
+        if let Activity::Stopping { kill, is_overdue: false, .. } = self.state.safety.activity {
             let timing = self.state.timing();
             next_deadline.ends_at(kill.after(timing.kill()).after(timing.margin()));
         }
@@ -579,7 +579,7 @@ impl Node {
     /// too.
     fn check_invariants(&self) {
         let durable = self.state.durable();
-        let acting_in = match self.state.activity {
+        let acting_in = match self.state.safety.activity {
             Activity::Acting { term, .. } => Some(term),
             Activity::Idle | Activity::Stopping { .. } => None,
         };

@@ -204,7 +204,7 @@ impl Node {
     ) -> Result<NodeId, HandoverRefusal> {
         // This node has already won an election, or is still stopping after its last term.
         let is_winner = matches!(self.role, Role::Master(_)) && !self.is_caretaker();
-        if is_winner || self.state.activity != Activity::Idle {
+        if is_winner || self.state.safety.activity != Activity::Idle {
             return Err(HandoverRefusal::Underway);
         }
         if !self.state.is_able() {
@@ -294,7 +294,7 @@ impl Node {
     }
 
     fn is_acting(&self) -> bool {
-        self.state.activity.is_acting()
+        self.state.safety.activity.is_acting()
     }
 
     /// Plans a handover if its preconditions hold according to the peers' last reports, and sends a
@@ -542,7 +542,7 @@ impl Node {
 /// Decides whether `master` begins the planned handover now, waits or refuses it. Also chooses the
 /// successor.
 fn decide_plan(master: &Master, state: &NodeState, plan: &Plan, now: Moment) -> PlanVerdict {
-    if !state.activity.is_acting() {
+    if !state.safety.activity.is_acting() {
         return PlanVerdict::Refuse(HandoverRefusal::NotMaster);
     }
     if master.has_planned_stop() || plan.yields_to_job(state) {

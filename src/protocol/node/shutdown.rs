@@ -67,7 +67,7 @@ impl Node {
         }
 
         let has_stopped =
-            !matches!(self.role, Role::Master(_)) && self.state.activity == Activity::Idle;
+            !matches!(self.role, Role::Master(_)) && self.state.safety.activity == Activity::Idle;
 
         // The wait for a successor ends when one appears, when there can be none, or on timeout.
         let is_replaced =

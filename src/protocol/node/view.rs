@@ -22,7 +22,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
     let durable = state.durable();
     let config = &durable.committed.config;
     let master = node.cluster_view.master.as_ref();
-    let acting_until = match state.activity {
+    let acting_until = match state.safety.activity {
         Activity::Acting { until, .. } if !now.may_have_reached(until) => Some(until),
         Activity::Acting { .. } | Activity::Idle | Activity::Stopping { .. } => None,
     };
@@ -54,7 +54,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         }),
         quiet_left: state.quiet_left(now),
         is_storage_failed: state.is_storage_failed(),
-        withdrawn: state.withdrawn.clone(),
+        withdrawn: state.safety.withdrawn.clone(),
         undo: state.undo.state,
         has_fence: state.undo.has_fence,
         is_forced: state.forced_term == Some(durable.term),
@@ -105,8 +105,8 @@ fn suspension(node: &Node, now: Moment) -> Suspension {
     };
 
     let mut reachable = state.peers.all_heard(now, state.dead_after());
-    let have_all_stopped =
-        state.activity == Activity::Idle && !reachable.any(|(_, peer)| peer.presence.is_stopping);
+    let have_all_stopped = state.safety.activity == Activity::Idle
+        && !reachable.any(|(_, peer)| peer.presence.is_stopping);
     if has_idle_master && have_all_stopped { Suspension::Complete } else { Suspension::Stopping }
 }
 
@@ -114,7 +114,7 @@ fn suspension(node: &Node, now: Moment) -> Suspension {
 /// the other fields are as of the last step.
 pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
     let state = &node.state;
-    let is_acting = match state.activity {
+    let is_acting = match state.safety.activity {
         Activity::Acting { until, .. } => !now.may_have_reached(until),
         Activity::Idle | Activity::Stopping { .. } => false,
     };
@@ -132,7 +132,7 @@ pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
 /// Returns the role to show in the status. `is_acting` is whether this node runs the services under
 /// a lease that has not expired. A node that runs them with an expired lease is shown as stopping.
 fn current_role(node: &Node, is_acting: bool) -> CurrentRole {
-    match (&node.role, node.state.activity) {
+    match (&node.role, node.state.safety.activity) {
         (Role::Master(_), _) if is_acting => CurrentRole::Master,
         (_, Activity::Acting { .. } | Activity::Stopping { .. }) => CurrentRole::Stopping,
         (Role::Master(_), Activity::Idle) => CurrentRole::Winner,
@@ -178,7 +178,7 @@ fn peer(state: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         undo: reachable.and_then(|peer| peer.presence.undo).map(|report| report.state),
         last_undo: presence.map(last_undo),
         is_defunct: reachable.is_some_and(|peer| peer.presence.is_defunct),
-        release: state.releases.get(&member.id).copied(),
+        release: state.safety.releases.get(&member.id).copied(),
         is_healthy: reachable.map(|peer| peer.presence.is_healthy),
         freshness: reachable.and_then(|peer| peer.presence.freshness),
         hold_off_left: reachable.and_then(|peer| peer.hold_off_left(now)),
@@ -204,7 +204,7 @@ fn last_undo(presence: &PeerState) -> UndoState {
 fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
     let state = &node.state;
     let mut blockers = Vec::new();
-    if state.withdrawn.is_some() {
+    if state.safety.withdrawn.is_some() {
         blockers.push(FailoverBlocker::Withdrawn);
     } else if state.is_storage_failed() {
         blockers.push(FailoverBlocker::StorageFailed);

@@ -107,7 +107,8 @@ impl Candidate {
         let term = highest_term.next()?;
 
         // Measure how long it took to detect the loss of the master, for the election report.
-        let last_promise = state.promise.as_ref().filter(|promise| promise.holder != state.me);
+        let last_promise =
+            state.safety.promise.as_ref().filter(|promise| promise.holder != state.me);
         let detect = last_promise.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
         let nonce = state.nonce();
         let deadline = now.after(state.timing().round_limit());
@@ -182,9 +183,9 @@ impl Candidate {
         // (R12). An uncommitted cluster.yaml may be committed at any time, so use its `dead_after`
         // if that is longer.
         let accepted_dead_after = state.durable().accepted.config.timing.dead_after();
-        state.disk_state.note_lease_asked(state.dead_after().max(accepted_dead_after));
+        state.safety.disk_state.note_lease_asked(state.dead_after().max(accepted_dead_after));
 
-        state.disk_state.enter_term(self.term, Some(&me));
+        state.safety.disk_state.enter_term(self.term, Some(&me));
         self.stage = CampaignPhase::Recording { sequence: state.durable().sequence };
         self.deadline = now.after(state.timing().dead_after());
     }
@@ -214,7 +215,7 @@ impl Candidate {
         }
 
         if let CampaignPhase::Recording { sequence } = self.stage
-            && state.disk_state.is_recorded(sequence)
+            && state.safety.disk_state.is_recorded(sequence)
         {
             self.request_votes(state, now);
         }
@@ -222,7 +223,7 @@ impl Candidate {
         match (self.stage, self.outcome(state, now)) {
             (CampaignPhase::Asking, VoteResult::Won) => {
                 self.record_own_vote(state, now);
-                if state.disk_state.is_recorded(state.durable().sequence) {
+                if state.safety.disk_state.is_recorded(state.durable().sequence) {
                     return self.advance(state, now);
                 }
                 Transition::Stay
@@ -512,7 +513,7 @@ impl Candidate {
             return Transition::Stay;
         }
 
-        state.disk_state.adopt_term(term);
+        state.safety.disk_state.adopt_term(term);
         let pause = state.rng.span_below(state.timing().round_limit());
         let floor = now.after(pause);
         Transition::Follow(StandDelay {

@@ -74,8 +74,8 @@ pub(crate) fn check_readiness(
 ) -> Result<(), Rejection> {
     // A master accepts edits while it runs the services. It also accepts them while it is idle
     // because all services are stopped for maintenance (R77).
-    let is_in_office =
-        state.activity.is_acting() || (state.activity == Activity::Idle && state.is_suspended());
+    let is_in_office = state.safety.activity.is_acting()
+        || (state.safety.activity == Activity::Idle && state.is_suspended());
     if !is_in_office || master_context.is_ending {
         return Err(Rejection::NotMaster { master: None });
     }

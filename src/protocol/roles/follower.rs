@@ -155,7 +155,8 @@ impl Follower {
         let has_reason_to_stand = state.may_stand_unasked()
             || state.is_asked_to_stand(now)
             || state.would_be_caretaker(now);
-        let has_stopped = state.activity == Activity::Idle || !state.keeps(Rule::OwnChildrenBind);
+        let has_stopped =
+            state.safety.activity == Activity::Idle || !state.keeps(Rule::OwnChildrenBind);
 
         state.may_lead()
             && has_reason_to_stand
@@ -171,7 +172,7 @@ impl Follower {
     fn blocked_until(&self, state: &NodeState, now: Moment) -> Moment {
         let mut base = self.stand_delay.floor.latest(self.quorum_since.unwrap_or(now));
 
-        if let Some(promise) = &state.promise
+        if let Some(promise) = &state.safety.promise
             && promise.holder != state.me
             && state.keeps(Rule::OwnPromiseBinds)
         {
@@ -346,7 +347,7 @@ pub(crate) fn on_heartbeat(
         answer(state, from, beat, VoterDecision::Refused(refusal), now);
         return HeartbeatOutcome::Nothing;
     }
-    if state.activity != Activity::Idle {
+    if state.safety.activity != Activity::Idle {
         // This node's programs from its own term as master are not all dead yet, so do not reply.
         // An acknowledgement would help the new master to get its lease, and to start its programs
         // too early (R34).
@@ -393,7 +394,7 @@ fn accept_master(
 
 /// Returns the master that this node already knows for `term`, if it is not `from`.
 fn other_master(state: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> {
-    let (master_term, first) = state.master_of.as_ref()?;
+    let (master_term, first) = state.safety.master_of.as_ref()?;
     if *master_term == term && first != from && state.keeps(Rule::OneMasterPerTerm) {
         return Some(first.clone());
     }
@@ -408,9 +409,9 @@ fn follow(state: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     // cannot help to elect a second master in that term (R10).
     let has_not_voted = beat.term > state.term() || state.durable().vote.is_none();
     if has_not_voted && state.keeps(Rule::HeartbeatTakesVote) {
-        state.disk_state.enter_term(beat.term, Some(from));
+        state.safety.disk_state.enter_term(beat.term, Some(from));
     }
-    state.master_of = Some((beat.term, from.clone()));
+    state.safety.master_of = Some((beat.term, from.clone()));
     state.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
 
     // An operator has chosen this node as master, but the sender still holds the lease. The sender
@@ -434,9 +435,9 @@ fn follow(state: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     // have to wait for another disk write (R82).
     let may_grow = state.timing().adapt().is_some() && state.keeps(Rule::HighWaterOfAdapting);
     let longest = if may_grow { length.max(state.dead_after()) } else { length };
-    state.disk_state.note_promise_length(longest, now);
+    state.safety.disk_state.note_promise_length(longest, now);
     state.promise(from, beat.term, length, now);
-    if let Some(promise) = state.promise.as_mut() {
+    if let Some(promise) = state.safety.promise.as_mut() {
         promise.is_acting = beat.is_acting;
     }
 
@@ -454,7 +455,7 @@ fn answer(
     verdict: VoterDecision,
     now: Moment,
 ) {
-    let (position, hash) = state.disk_state.on_disk();
+    let (position, hash) = state.safety.disk_state.on_disk();
     let ack = HeartbeatAck {
         term: beat.term,
         sequence: beat.sequence,

@@ -136,7 +136,7 @@ impl LeaseRenewal {
             // for data measurements (`has_survey`) or for the successor to receive the latest
             // replicated data (`is_releasing`). Keep reporting `is_acting` during these waits, or
             // the followers would consider the master lost.
-            is_acting: state.activity != Activity::Idle
+            is_acting: state.safety.activity != Activity::Idle
                 || state.sampler.has_survey()
                 || self.is_releasing,
             presence: PeerState { echo: state.peers.echo_for(to, now), ..presence },
@@ -291,7 +291,7 @@ impl LeaseRenewal {
     pub(crate) fn add_deadlines(&self, state: &NodeState, next_deadline: &mut NextDeadline) {
         next_deadline.waits_until(self.next_beat);
         if let Some(until) = self.acting_until(state)
-            && state.activity != Activity::Idle
+            && state.safety.activity != Activity::Idle
         {
             next_deadline.ends_at(until);
         }

@@ -122,7 +122,7 @@ impl Replication {
         // voters. Store the new length on disk first. If the daemon restarts, it then knows how
         // long to wait for those promises to expire (R12).
         let promise = state.durable().accepted.config.timing.dead_after();
-        state.disk_state.note_lease_asked(promise);
+        state.safety.disk_state.note_lease_asked(promise);
 
         self.copies = CommitAcks::of(self.term, &state.durable().accepted);
         self.recorded_by = state.durable().sequence;
@@ -142,8 +142,8 @@ impl Replication {
 
         // Count this node's own copy once it is on disk.
         let me = state.me.clone();
-        let is_on_disk =
-            state.disk_state.is_recorded(self.recorded_by) || !state.keeps(Rule::DurableCommit);
+        let is_on_disk = state.safety.disk_state.is_recorded(self.recorded_by)
+            || !state.keeps(Rule::DurableCommit);
         if !self.copies.has(&me) && is_on_disk {
             let mine = state.durable().accepted.clone();
             self.copies.count(&me, self.term, mine.position, mine.hash);
@@ -187,5 +187,5 @@ fn restamp(state: &mut NodeState, term: Term) {
 
     let mine = state.durable().accepted.clone();
     let version = mine.position.version.saturating_add(1);
-    state.disk_state.accept(mine.restamped(Position { term, version }));
+    state.safety.disk_state.accept(mine.restamped(Position { term, version }));
 }

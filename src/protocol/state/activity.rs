@@ -39,7 +39,7 @@ impl Activity {
 impl NodeState {
     pub(crate) fn start_acting(&mut self, term: Term, until: Moment) {
         let kill = self.kill_after(until);
-        self.activity = Activity::Acting { term, until };
+        self.safety.activity = Activity::Acting { term, until };
         self.effects.orders.push(ActivityOrder::Start { term, until, kill });
     }
 
@@ -53,11 +53,11 @@ impl NodeState {
     pub(crate) fn extend_acting(&mut self, until: Moment) {
         #[cfg(test)]
         let until = mutant::extended_until(self, until);
-        if let Activity::Acting { term, until: old } = self.activity
+        if let Activity::Acting { term, until: old } = self.safety.activity
             && old != until
         {
             let kill = self.kill_after(until);
-            self.activity = Activity::Acting { term, until };
+            self.safety.activity = Activity::Acting { term, until };
             self.effects.orders.push(ActivityOrder::Extend { term, until, kill });
         }
     }
@@ -66,8 +66,8 @@ impl NodeState {
     /// in the past, they are killed at once.
     pub(crate) fn stop_acting(&mut self, reason: StopReason, kill: Moment, now: Moment) {
         let kill = kill.latest(now);
-        if let Activity::Acting { term, .. } = self.activity {
-            self.activity = Activity::Stopping { term, kill, is_overdue: false };
+        if let Activity::Acting { term, .. } = self.safety.activity {
+            self.safety.activity = Activity::Stopping { term, kill, is_overdue: false };
             self.effects.orders.push(ActivityOrder::Stop { term, kill });
             self.event(Event::Demoted { term, reason });
         }
@@ -77,8 +77,8 @@ impl NodeState {
     /// `stop_acting`, this sends no stop order. The caller (`Master`) sends it, because the
     /// deadlines depend on the lease.
     pub(crate) fn begin_to_drain(&mut self, reason: StopReason, now: Moment) {
-        if let Activity::Acting { term, .. } = self.activity {
-            self.activity = Activity::Stopping { term, kill: now, is_overdue: false };
+        if let Activity::Acting { term, .. } = self.safety.activity {
+            self.safety.activity = Activity::Stopping { term, kill: now, is_overdue: false };
             self.event(Event::Demoted { term, reason });
         }
     }
@@ -86,28 +86,29 @@ impl NodeState {
     /// Handles the confirmation that all processes of `term` are dead. If they were not ordered to
     /// stop, this also ends the mastership.
     pub(crate) fn stopped(&mut self, term: Term) {
-        if matches!(self.activity, Activity::Acting { term: acting, .. } if acting == term) {
-            self.activity = Activity::Idle;
+        if matches!(self.safety.activity, Activity::Acting { term: acting, .. } if acting == term) {
+            self.safety.activity = Activity::Idle;
             self.event(Event::Demoted { term, reason: StopReason::ActivityEnded });
         }
 
-        if matches!(self.activity, Activity::Stopping { term: stopping, .. } if stopping == term) {
-            self.activity = Activity::Idle;
+        if matches!(self.safety.activity, Activity::Stopping { term: stopping, .. } if stopping == term)
+        {
+            self.safety.activity = Activity::Idle;
             self.event(Event::StopConfirmed { term });
             // If this node learned of a later term while its processes were still alive, it could
             // not adopt that term. Adopt it now (R17).
             if let Some(term) = self.pending_term.take() {
-                self.disk_state.adopt_term(term);
+                self.safety.disk_state.adopt_term(term);
             }
         }
     }
 
     /// Raises an alarm, once, if the processes are not confirmed dead in time (R31).
     pub(crate) fn watch_stop(&mut self, now: Moment) {
-        if let Activity::Stopping { term, kill, is_overdue: false } = self.activity
+        if let Activity::Stopping { term, kill, is_overdue: false } = self.safety.activity
             && now.may_have_reached(self.stop_overdue_at(kill))
         {
-            self.activity = Activity::Stopping { term, kill, is_overdue: true };
+            self.safety.activity = Activity::Stopping { term, kill, is_overdue: true };
             self.alarm(Alarm::StopOverdue { term }, now);
         }
     }

@@ -420,10 +420,10 @@ impl ClusterView {
             MasterSource::Direct => ChangeReason::PromiseExpired,
             MasterSource::ToldBy(_) => {
                 // Check whether this node had promised to support the old master. It had if it ever
-                // received that master's heartbeats (`was_direct`). `state.promise` alone would not
+                // received that master's heartbeats (`was_direct`). `state.safety.promise` alone would not
                 // show this reliably, because a vote for the successor overwrites it.
-                let had_promised =
-                    self.was_direct || state.promise.as_ref().is_some_and(|p| p.holder == old.id);
+                let had_promised = self.was_direct
+                    || state.safety.promise.as_ref().is_some_and(|p| p.holder == old.id);
                 if had_promised { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
             }
         }
@@ -481,7 +481,7 @@ impl Evidence<'_> {
 /// Returns the best available evidence of the current master: this node's own mastership, the
 /// master's heartbeats, or the report of a peer.
 fn best_evidence(state: &NodeState, now: Moment) -> Option<Evidence<'_>> {
-    if let Activity::Acting { term, until } = state.activity
+    if let Activity::Acting { term, until } = state.safety.activity
         && !now.may_have_reached(until)
     {
         return Some(Evidence { id: &state.me, term, source: Source::Own, seen: now });

@@ -29,13 +29,13 @@ impl NodeState {
         // startup, in which this node takes no part in elections. A later release would be useless,
         // because all promises to the crashed daemon have expired by then. It would also be risky:
         // this daemon may have run for election itself, and could release its own term by mistake.
-        let is_already_released = self.crashed_in.is_some();
+        let is_already_released = self.safety.crashed_in.is_some();
         if self.quiet_left(now).is_none() || is_already_released {
             return;
         }
 
         let term = self.term();
-        self.crashed_in = Some(term);
+        self.safety.crashed_in = Some(term);
         self.event(Event::StopConfirmed { term });
         for to in self.peer_names() {
             self.send_state_to(&to, now);
@@ -51,7 +51,7 @@ impl NodeState {
         let presence = self.presence_for(to, now);
         self.send(to, Message::Beat(presence));
 
-        if let Some(term) = self.crashed_in
+        if let Some(term) = self.safety.crashed_in
             && term == self.term()
         {
             let release =

@@ -66,7 +66,7 @@ impl NodeState {
     /// Returns what this master requires of a voter that wants to exit. Returns `None` if it needs
     /// no majority to stop, or only holds the lease without running services.
     pub(crate) fn exit_rule(&self, now: Moment) -> Option<ExitRule> {
-        let is_passive = self.activity == Activity::Idle
+        let is_passive = self.safety.activity == Activity::Idle
             && (self.is_suspended() || self.other_incumbent().is_some());
         if !self.departure.needs_majority() || is_passive {
             return None;

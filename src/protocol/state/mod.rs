@@ -1,8 +1,9 @@
 //! The state that all roles share, and the rules for votes, promises and disk writes.
 //!
 //! The fields are in [`node_state::NodeState`]. Most other modules add the methods for one topic to
-//! that type.
+//! that type. [`safety`] has the few fields on which "never two masters" rests.
 
+pub(crate) mod safety;
 pub(crate) mod node_state;
 mod members;
 pub(crate) mod disk_state;

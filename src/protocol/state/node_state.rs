@@ -24,17 +24,17 @@ use crate::data::membership::{Member, Membership};
 use crate::data::message::{Envelope, Message, PeerState};
 use crate::data::timing::Timing;
 use crate::data::types::{Hash, Moment, NodeId, Nonce, Position, Rng, Term, Words};
-use crate::data::undo::{ReleasedTerm, UndoReport};
+use crate::data::undo::UndoReport;
 #[cfg(test)]
 use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
 use crate::state::adaptive::AdaptivePromise;
 use crate::state::departure::Departure;
-use crate::state::disk_state::DiskState;
 use crate::state::lease::Promise;
 use crate::state::liveness::{Peers, ReportedPeers};
 use crate::state::register;
+use crate::state::safety::SafetyState;
 use crate::state::selection::failback::{HandoverBackoff, LastMove};
 use crate::state::selection::failback_count::FailbackCount;
 use crate::state::selection::lag::LastMaster;
@@ -53,7 +53,6 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 ///
 /// | field | set when | cleared when |
 /// |---|---|---|
-/// | `promise` | this node gives a promise (`promise`) | the holder releases its term (`promise`); expiry does not clear it |
 /// | `pending_term` | a later term is seen while master processes run (`inbox`, `next_term`) | those processes have stopped (`activity`) |
 /// | `hold_off` | a handover with a hold-off begins (`pending_handover`); restored at startup | the handover is cancelled (`planned_stop`); an operator ends it (`failback`); expiry does not clear it |
 /// | `failback_to` | a failback begins (`pending_handover`) | the next master is known (`cluster_view`) |
@@ -66,12 +65,10 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct NodeState {
     /// This node's name.
     pub(crate) me: NodeId,
-    /// This node's last promise not to vote for any node other than the promise's holder.
-    pub(crate) promise: Option<Promise>,
-    pub(crate) peers: Peers,
-    pub(crate) rng: Rng,
-    /// The state of the processes that run because this node is master.
-    pub(crate) activity: Activity,
+    /// The state on which "never two masters" rests.
+    pub(crate) safety: SafetyState,
+
+    // ---- the end of a mastership, and the cleanup of its addresses and mounts -----------
     /// The last report on whether this node has cleaned up after its masterships.
     pub(crate) undo: UndoReport,
     /// How long programs, hooks and services may take to stop when a mastership ends as planned
@@ -79,9 +76,6 @@ pub(crate) struct NodeState {
     pub(crate) stop_time: Duration,
     /// Whether a job is running on this node as master (R180).
     pub(crate) runs_job: bool,
-    /// Whether this node's last cancelled handover was meant to move the services away from a fault
-    /// on this node (R182).
-    pub(crate) was_fault_called_off: bool,
     /// Whether this master is waiting for a former master to be fenced (R95). After the mastership
     /// ends, the last value is kept.
     pub(crate) awaits_fence: bool,
@@ -90,156 +84,142 @@ pub(crate) struct NodeState {
     pub(crate) former_holders: BTreeSet<NodeId>,
     /// The term in which this node was asked to run for election by a forced transfer (R224).
     pub(crate) forced_term: Option<Term>,
-    /// What this node tracks for an orderly exit, such as when it announced the exit.
-    pub(crate) departure: Departure,
-    /// The pause before the next automatic handover. It is set after a handover had to be cancelled
-    /// (R85).
-    pub(crate) handover_backoff: Option<HandoverBackoff>,
-    /// The messages, events and orders that the current step has produced so far.
-    pub(crate) effects: Effects,
-    /// The persistent state, and how much of it has reached the disk.
-    pub(crate) disk_state: DiskState,
-    /// The last term for which this node has recognized a master, and that master (R10).
-    pub(crate) master_of: Option<(Term, NodeId)>,
     /// A later term that this node will enter once its master processes have stopped (R17).
     pub(crate) pending_term: Option<Term>,
-    /// Whether this process has known of any master since it started.
-    pub(crate) has_known_master: bool,
-    /// The preferred node to which this node has handed mastership back (a failback). Cleared when
-    /// the next master is known (R41).
-    pub(crate) failback_to: Option<NodeId>,
     /// Whether this node is shutting down. If so, it must not run for election.
     pub(crate) is_leaving: bool,
-    /// The reason why this node has withdrawn from the cluster although its disk works, for example
-    /// because a forced recovery has replaced the cluster (R101).
-    pub(crate) withdrawn: Option<Words>,
+    /// What this node tracks for an orderly exit, such as when it announced the exit.
+    pub(crate) departure: Departure,
+
+    // ---- the choice of the best node, and of the time to move ---------------------------
     /// The last report on this node's health and on how recent its data is.
     pub(crate) fitness: Fitness,
+    /// The history of service outages, used to decide whether mastership should move.
+    pub(crate) placement: PlacementState,
+    /// The measurements of how recent this node's data is.
+    pub(crate) sampler: Sampler,
+    /// The last known data position of the most recent master (R98).
+    pub(crate) last_master: LastMaster,
+    /// Whether this process has known of any master since it started.
+    pub(crate) has_known_master: bool,
     /// Whether this node gave up its last mastership because a hook or a program kept failing
     /// (R41).
     pub(crate) has_given_up: bool,
     /// Whether a hook has failed to clean up after a term, and no later cleanup has succeeded
     /// (R41).
     pub(crate) has_failed_to_undo: bool,
-    /// The history of service outages, used to decide whether mastership should move.
-    pub(crate) placement: PlacementState,
-    /// The number of consecutive failbacks that did not help (R41).
-    pub(crate) failbacks: FailbackCount,
-    /// The measurements of how recent this node's data is.
-    pub(crate) sampler: Sampler,
-    /// The last known data position of the most recent master (R98).
-    pub(crate) last_master: LastMaster,
-    /// The end of the hold-off after a step-down. Until then, this node only runs for election if
-    /// no other node can lead.
-    pub(crate) hold_off: Option<Moment>,
-    /// When an operator last moved mastership.
-    pub(crate) last_move: Option<LastMove>,
+    /// Whether this node's last cancelled handover was meant to move the services away from a fault
+    /// on this node (R182).
+    pub(crate) was_fault_called_off: bool,
     /// The last fault that this master had while automatic failover was off, and when it occurred.
     /// With automatic failover, the fault would have moved mastership.
     pub(crate) fault: Option<(StopReason, Moment)>,
+    /// The pause before the next automatic handover. It is set after a handover had to be cancelled
+    /// (R85).
+    pub(crate) handover_backoff: Option<HandoverBackoff>,
+    /// The preferred node to which this node has handed mastership back (a failback). Cleared when
+    /// the next master is known (R41).
+    pub(crate) failback_to: Option<NodeId>,
+    /// The number of consecutive failbacks that did not help (R41).
+    pub(crate) failbacks: FailbackCount,
+    /// For each preferred node, how many times its failback delay has been doubled. It doubles when
+    /// the node fails soon after becoming master, or fails to become master (R41).
+    pub(crate) short_terms: BTreeMap<NodeId, u32>,
+    /// The end of the hold-off after a step-down. Until then, this node only runs for election if
+    /// no other node can lead.
+    pub(crate) hold_off: Option<Moment>,
     /// The peer whose hold-off an operator wants to end. A hold-off is the time after a step-down
     /// in which a node stays out of elections. Cleared when the peer reports that its hold-off has
     /// ended.
     pub(crate) wanted_online: Option<NodeId>,
+    /// When an operator last moved mastership.
+    pub(crate) last_move: Option<LastMove>,
     /// The expiry time of the last request that this node run for election, or `None` if there has
     /// been no such request.
     pub(crate) asked_to_stand: Option<Moment>,
     /// Whether the request to run for election (`asked_to_stand`) applies even if this node's data
     /// is behind.
     pub(crate) is_forced: bool,
+
+    // ---- observations, rate limits and output -------------------------------------------
     /// When this process started.
     pub(crate) started: Moment,
-    /// How long after `started` this node must neither vote nor run for election, because a promise
-    /// or lease of the previous process may still be running (R12).
-    quiet_length: Duration,
-    /// The term in which an earlier daemon on this node crashed as master. Set once this daemon has
-    /// released that term on its behalf (R79).
-    pub(crate) crashed_in: Option<Term>,
+    pub(crate) peers: Peers,
     /// The measurements for `timing: auto`, or `None` if the timing is fixed.
     pub(crate) adaptive: Option<AdaptivePromise>,
-    /// The latest term that each former master has released.
-    pub(crate) releases: BTreeMap<NodeId, ReleasedTerm>,
-    /// When each kind of alarm was last raised about each node. The key is `Alarm::subject`.
-    alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
-    /// When each voter last made this node step down by being in a later term (R17).
-    pub(crate) disruptions: BTreeMap<NodeId, Moment>,
-    /// For each preferred node, how many times its failback delay has been doubled. It doubles when
-    /// the node fails soon after becoming master, or fails to become master (R41).
-    pub(crate) short_terms: BTreeMap<NodeId, u32>,
-    /// When this node last requested the configuration from each peer.
-    last_fetch: BTreeMap<NodeId, Moment>,
     /// Since when a write to the disk has been pending.
     writing_since: Option<Moment>,
     /// When the disk failed. A node that withdraws from the cluster also stops writing to its disk,
     /// but that does not set this field.
     pub(crate) disk_failed_at: Option<Moment>,
+    /// When each kind of alarm was last raised about each node. The key is `Alarm::subject`.
+    alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
+    /// When each voter last made this node step down by being in a later term (R17).
+    pub(crate) disruptions: BTreeMap<NodeId, Moment>,
+    /// When this node last requested the configuration from each peer.
+    last_fetch: BTreeMap<NodeId, Moment>,
     /// A cache of the reachable voters that this node listed in its last state report.
     reported_peers: ReportedPeers,
+    pub(crate) rng: Rng,
+    /// The messages, events and orders that the current step has produced so far.
+    pub(crate) effects: Effects,
 }
 
 impl NodeState {
     pub(crate) fn new(durable: Durable, now: Moment, seed: u64) -> Self {
-        let quiet_length = durable.promise_high_water;
         Self {
             me: durable.identity.node.clone(),
-            promise: None,
-            peers: Peers::default(),
-            rng: Rng::new(seed),
-            activity: Activity::Idle,
+            safety: SafetyState::new(durable, now),
             undo: UndoReport::default(),
             stop_time: Duration::ZERO,
             runs_job: false,
-            was_fault_called_off: false,
             awaits_fence: false,
             former_holders: BTreeSet::new(),
             forced_term: None,
-            departure: Departure::default(),
-            handover_backoff: None,
-            effects: Effects::default(),
-            disk_state: DiskState::new(durable, now),
-            master_of: None,
             pending_term: None,
-            has_known_master: false,
-            failback_to: None,
             is_leaving: false,
-            withdrawn: None,
+            departure: Departure::default(),
             fitness: Fitness::default(),
-            has_given_up: false,
-            has_failed_to_undo: false,
             placement: PlacementState::default(),
-            failbacks: FailbackCount::default(),
             sampler: Sampler::default(),
             last_master: LastMaster::default(),
-            hold_off: None,
-            last_move: None,
+            has_known_master: false,
+            has_given_up: false,
+            has_failed_to_undo: false,
+            was_fault_called_off: false,
             fault: None,
+            handover_backoff: None,
+            failback_to: None,
+            failbacks: FailbackCount::default(),
+            short_terms: BTreeMap::new(),
+            hold_off: None,
             wanted_online: None,
+            last_move: None,
             asked_to_stand: None,
             is_forced: false,
             started: now,
-            quiet_length,
-            crashed_in: None,
+            peers: Peers::default(),
             adaptive: None,
-            releases: BTreeMap::new(),
-            alarmed: BTreeMap::new(),
-            disruptions: BTreeMap::new(),
-            short_terms: BTreeMap::new(),
-            last_fetch: BTreeMap::new(),
             writing_since: None,
             disk_failed_at: None,
+            alarmed: BTreeMap::new(),
+            disruptions: BTreeMap::new(),
+            last_fetch: BTreeMap::new(),
             reported_peers: ReportedPeers::default(),
+            rng: Rng::new(seed),
+            effects: Effects::default(),
         }
     }
 
     // ---- queries -------------------------------------------------------------------------
 
     pub(crate) fn durable(&self) -> &Durable {
-        self.disk_state.durable()
+        self.safety.disk_state.durable()
     }
 
     /// Whether `rule` is enabled. Outside of tests it always is.
     pub(crate) fn keeps(&self, rule: Rule) -> bool {
-        self.disk_state.keeps(rule)
+        self.safety.disk_state.keeps(rule)
     }
 
     pub(crate) fn term(&self) -> Term {
@@ -269,19 +249,19 @@ impl NodeState {
     /// Whether this node's disk has failed. A node that has withdrawn from the cluster is treated
     /// in the same way: it neither votes nor acknowledges anything.
     pub(crate) fn is_storage_failed(&self) -> bool {
-        self.disk_state.is_failed() || self.withdrawn.is_some()
+        self.safety.disk_state.is_failed() || self.safety.withdrawn.is_some()
     }
 
     /// Whether this master must let its lease expire instead of releasing its term. It must if it
     /// has withdrawn from the cluster. A release would start an election at once, before the voters
     /// have learned the reason for the withdrawal (R101).
     pub(crate) fn keeps_term_unreleased(&self) -> bool {
-        self.withdrawn.is_some() && self.keeps(Rule::WithdrawnKeepsTerm)
+        self.safety.withdrawn.is_some() && self.keeps(Rule::WithdrawnKeepsTerm)
     }
 
     /// Whether this node could currently write a vote to disk.
     pub(crate) fn is_storage_writable(&self) -> bool {
-        self.disk_state.is_writable() && self.withdrawn.is_none()
+        self.safety.disk_state.is_writable() && self.safety.withdrawn.is_none()
     }
 
     /// Returns for how much longer this node must not vote or run for election after its start (the
@@ -302,13 +282,7 @@ impl NodeState {
     /// Returns the end of the quiet period after startup, during which this node neither votes nor
     /// runs for election (R12). Returns `None` if no such period is needed.
     pub(crate) fn quiet_until(&self) -> Option<Moment> {
-        if self.quiet_length.is_zero() {
-            return None;
-        }
-
-        // The quiet period must outlast the longest promise that this node gave before its restart,
-        // which may exceed the current `dead_after` (R12).
-        let until = self.started.after(self.quiet_length);
+        let until = self.safety.quiet_until?;
         #[cfg(test)]
         let until = mutant::quiet_until(self, until);
         Some(until)
@@ -316,7 +290,7 @@ impl NodeState {
 
     /// Returns this node's promise, if it was given to another node and has not expired.
     pub(crate) fn running_promise(&self, now: Moment) -> Option<&Promise> {
-        let promise = self.promise.as_ref()?;
+        let promise = self.safety.promise.as_ref()?;
         let is_running = promise.holder != self.me && promise.remaining(now).is_some();
         is_running.then_some(promise)
     }
@@ -327,7 +301,7 @@ impl NodeState {
             && self.own_vote().is_some()
             && self.quiet_left(now).is_none()
             && !self.is_disk_slow(now)
-            && !self.activity.is_stopping()
+            && !self.safety.activity.is_stopping()
             && !self.is_leaving
     }
 
@@ -345,7 +319,7 @@ impl NodeState {
         lease_left: Option<Duration>,
     ) -> VoteContext<'_> {
         // A promise stays binding even if it was given in an earlier term (R26).
-        let promise = self.promise.as_ref();
+        let promise = self.safety.promise.as_ref();
         #[cfg(test)]
         let promise = mutant::binding_promise(self, now, promise);
 
@@ -355,11 +329,11 @@ impl NodeState {
             promise,
             quiet_left: self.quiet_left(now),
             lease_left,
-            is_stopping: self.activity != Activity::Idle,
+            is_stopping: self.safety.activity != Activity::Idle,
             is_storage_writable: self.is_storage_writable(),
             freshness: self.freshness(),
             last_master: self.last_master.known.as_ref(),
-            mutation: &self.disk_state.mutation,
+            mutation: &self.safety.disk_state.mutation,
         }
     }
 
@@ -386,16 +360,16 @@ impl NodeState {
     /// Sends `message` once the record with the number `sequence` is on disk (P5).
     fn send_after(&mut self, sequence: u64, to: &NodeId, message: Message) {
         let envelope = Envelope { to: to.clone(), message };
-        if self.disk_state.is_recorded(sequence) {
+        if self.safety.disk_state.is_recorded(sequence) {
             self.effects.mail.push(envelope);
         } else {
-            self.disk_state.hold(sequence, envelope);
+            self.safety.disk_state.hold(sequence, envelope);
         }
     }
 
     /// Sends `message` once the current term, vote and longest promise length are on disk.
     pub(crate) fn send_after_vote(&mut self, to: &NodeId, message: Message) {
-        self.send_after(self.disk_state.vote_sequence(), to, message);
+        self.send_after(self.safety.disk_state.vote_sequence(), to, message);
     }
 
     /// Sends `message` once all changes to the persistent state so far are on disk.
@@ -419,7 +393,7 @@ impl NodeState {
         // A node that is not a voter also reports which voters receive its messages. The master
         // needs that list to check the node's links before it makes the node a voter (R46).
         let heard_by = self.own_vote().is_none().then(|| self.heard_by(now));
-        let (position_on_disk, _hash) = self.disk_state.on_disk();
+        let (position_on_disk, _hash) = self.safety.disk_state.on_disk();
 
         PeerState {
             term: self.durable().term,
@@ -427,7 +401,7 @@ impl NodeState {
             storage: self.durable().identity.storage,
             is_vote_ready: self.is_vote_ready(now),
             is_electable: self.is_electable(now),
-            is_stopping: self.activity.is_stopping(),
+            is_stopping: self.safety.activity.is_stopping(),
             undo: Some(self.undo),
             is_defunct: self.is_defunct(now),
             is_healthy: self.fitness.is_fit(),
@@ -476,8 +450,8 @@ impl NodeState {
     /// Handles the confirmation that all records up to `sequence` are on disk, and sends the
     /// messages that were waiting for them.
     pub(crate) fn persisted(&mut self, sequence: u64) {
-        self.effects.mail.extend(self.disk_state.persisted(sequence));
-        if !self.disk_state.is_waiting() {
+        self.effects.mail.extend(self.safety.disk_state.persisted(sequence));
+        if !self.safety.disk_state.is_waiting() {
             self.writing_since = None;
         }
     }
@@ -485,7 +459,7 @@ impl NodeState {
     /// Handles a write that the disk has rejected, for example because it is full. Messages that
     /// depend on the write keep waiting (R4).
     pub(crate) fn storage_refused(&mut self) {
-        self.disk_state.refused();
+        self.safety.disk_state.refused();
         #[cfg(test)]
         mutant::on_refused_write(self);
     }
@@ -493,12 +467,12 @@ impl NodeState {
     /// Handles a disk failure. From then on, this node neither votes nor acknowledges anything (R4,
     /// P11).
     pub(crate) fn storage_failed(&mut self, error: Words, now: Moment) {
-        if !self.disk_state.is_failed() && self.keeps(Rule::FailedDisk) {
-            self.disk_state.fail();
+        if !self.safety.disk_state.is_failed() && self.keeps(Rule::FailedDisk) {
+            self.safety.disk_state.fail();
             // A node that has withdrawn from the cluster also calls this function, to disable its
             // writes. `error` is then the reason for the withdrawal. The disk has not really
             // failed, so raise no alarm.
-            if self.withdrawn.as_ref() != Some(&error) {
+            if self.safety.withdrawn.as_ref() != Some(&error) {
                 self.disk_failed_at = Some(now);
                 self.alarm(Alarm::StorageFailed { error }, now);
             }
@@ -508,7 +482,7 @@ impl NodeState {
     /// Marks the accepted configuration as committed, and emits an event if cluster.yaml has
     /// changed.
     pub(crate) fn commit_accepted(&mut self) {
-        if let Some((position, revision)) = self.disk_state.commit_accepted() {
+        if let Some((position, revision)) = self.safety.disk_state.commit_accepted() {
             self.event(Event::DocumentCommitted { position, revision });
         }
     }
@@ -516,7 +490,7 @@ impl NodeState {
     /// Ends one step of the state machine, and returns the messages, events and orders that the
     /// step has produced. The result includes the persistent state if that must be written to disk.
     pub(crate) fn take_effects(&mut self, now: Moment) -> Effects {
-        self.effects.persist = self.disk_state.take_record();
+        self.effects.persist = self.safety.disk_state.take_record();
         if self.effects.persist.is_some() {
             self.writing_since.get_or_insert(now);
         }

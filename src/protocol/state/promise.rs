@@ -26,7 +26,7 @@ const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
 impl NodeState {
     /// Returns whether `holder` has released (voluntarily given up) `term` or a later term (R38).
     pub(crate) fn has_released(&self, holder: &NodeId, term: Term) -> bool {
-        self.releases.get(holder).is_some_and(|released| term <= released.term)
+        self.safety.releases.get(holder).is_some_and(|released| term <= released.term)
             && self.keeps(Rule::FinalRelease)
     }
 
@@ -34,16 +34,16 @@ impl NodeState {
     /// promise was given for that term or an earlier one (R37).
     pub(crate) fn note_release(&mut self, holder: &NodeId, released: ReleasedTerm) {
         let term = released.term;
-        let last = self.releases.entry(holder.clone()).or_insert(released);
+        let last = self.safety.releases.entry(holder.clone()).or_insert(released);
         if term > last.term {
             *last = released;
         }
 
-        if let Some(promise) = &self.promise
+        if let Some(promise) = &self.safety.promise
             && promise.holder == *holder
             && (promise.term <= term || !self.keeps(Rule::ReleaseOfOneTerm))
         {
-            self.promise = None;
+            self.safety.promise = None;
         }
     }
 
@@ -70,16 +70,16 @@ impl NodeState {
             return true;
         }
 
-        self.disk_state.note_nothing_promised();
-        !self.disk_state.is_waiting()
+        self.safety.disk_state.note_nothing_promised();
+        !self.safety.disk_state.is_waiting()
     }
 
     /// Promises `to`, the master of `term`, not to vote for another node for `length`. A promise
     /// that is still running is never shortened (R24, R26).
     pub(crate) fn promise(&mut self, to: &NodeId, term: Term, length: Duration, now: Moment) {
         let until = now.after(length);
-        let until = self.promise.as_ref().map_or(until, |old| until.latest(old.until));
-        self.promise =
+        let until = self.safety.promise.as_ref().map_or(until, |old| until.latest(old.until));
+        self.safety.promise =
             Some(Promise { holder: to.clone(), term, until, renewed: now, is_acting: false });
     }
 

@@ -24,7 +24,7 @@ impl NodeState {
     pub(crate) fn is_defunct(&self, now: Moment) -> bool {
         let Some(failed_at) = self.disk_failed_at else { return false };
         // There is nothing left to clean up.
-        if self.undo.state == UndoState::Done && !self.activity.is_stopping() {
+        if self.undo.state == UndoState::Done && !self.safety.activity.is_stopping() {
             return false;
         }
 

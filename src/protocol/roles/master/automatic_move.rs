@@ -47,7 +47,7 @@ impl Master {
             state.watch_outages(now);
             self.consider_move(state, now);
             self.heartbeat_all_peers(state, now);
-        } else if state.activity.is_acting() && has_service_gone_down(old, &state.fitness) {
+        } else if state.safety.activity.is_acting() && has_service_gone_down(old, &state.fitness) {
             self.heartbeat_all_peers(state, now);
         }
     }
@@ -56,7 +56,7 @@ impl Master {
     pub(super) fn consider_move(&mut self, state: &mut NodeState, now: Moment) {
         // Only a master that runs its services, and has no uncommitted edit of cluster.yaml, may
         // begin a handover.
-        if !self.is_undecided() || !state.activity.is_acting() || !self.is_settled() {
+        if !self.is_undecided() || !state.safety.activity.is_acting() || !self.is_settled() {
             return;
         }
 

@@ -29,7 +29,7 @@ impl Master {
         now: Moment,
     ) -> Option<Transition> {
         let incumbent = state.other_incumbent()?.clone();
-        if state.withdrawn.is_some() {
+        if state.safety.withdrawn.is_some() {
             // This node has withdrawn from the cluster. Such a node lets its lease expire instead
             // of releasing its term, even if it is only a monitoring caretaker (R101).
             return None;

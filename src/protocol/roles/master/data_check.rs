@@ -57,7 +57,7 @@ impl Master {
 
         // There is nothing to do if the comparison is complete or not needed, or if some program
         // has not stopped yet.
-        if self.data_check.is_done || state.activity != Activity::Idle {
+        if self.data_check.is_done || state.safety.activity != Activity::Idle {
             return None;
         }
 

@@ -116,7 +116,7 @@ impl Master {
     /// term (R18), and immediately sends it to all peers, along with a heartbeat.
     pub(crate) fn begin(state: &mut NodeState, election_win: ElectionWin, now: Moment) -> Self {
         let term = election_win.term;
-        state.master_of = Some((term, state.me.clone()));
+        state.safety.master_of = Some((term, state.me.clone()));
         if !election_win.is_caretaker {
             state.note_incumbent(&state.me.clone());
         }
@@ -181,7 +181,7 @@ impl Master {
         // cannot release its term while that process lives, so further renewals could block the
         // cluster forever. Once the lease has expired, another node takes over as it would after a
         // crash.
-        let should_renew = !state.activity.is_overdue();
+        let should_renew = !state.safety.activity.is_overdue();
         let has_committed_edit = self.replication.count_commit(state);
         if has_committed_edit && should_renew {
             // The heartbeat informs the peers of the commit.
@@ -207,7 +207,7 @@ impl Master {
 
         // Start the services, or let them run for as long as the renewed lease allows.
         if let Some(until) = self.lease_renewal.acting_until(state) {
-            if state.activity == Activity::Idle && self.may_start_acting(state, now) {
+            if state.safety.activity == Activity::Idle && self.may_start_acting(state, now) {
                 self.start_acting_until(state, until, now);
             }
             state.extend_acting(until);
@@ -222,11 +222,11 @@ impl Master {
     /// Begins to end this mastership if this node cannot continue, or if so many voters are
     /// shutting down that no majority would remain.
     fn end_if_unable(&mut self, state: &mut NodeState, now: Moment) {
-        if state.withdrawn.is_some() {
+        if state.safety.withdrawn.is_some() {
             self.leave(state, StopReason::Withdrawn, now);
         } else if state.is_storage_failed() {
             self.leave(state, StopReason::StorageFailed, now);
-        } else if self.has_acted_in_term(state) && state.activity == Activity::Idle {
+        } else if self.has_acted_in_term(state) && state.safety.activity == Activity::Idle {
             // The services have stopped, and may not start a second time in this term (R30).
             self.leave(state, StopReason::ActivityEnded, now);
         } else if state.exit_rule(now) == Some(ExitRule::Wait) {
@@ -244,10 +244,10 @@ impl Master {
         state: &mut NodeState,
         now: Moment,
     ) -> Option<Transition> {
-        let is_lease_running_out =
-            state.activity != Activity::Idle && self.lease_renewal.is_running_out(state, now);
+        let is_lease_running_out = state.safety.activity != Activity::Idle
+            && self.lease_renewal.is_running_out(state, now);
 
-        if state.activity.is_acting() && is_lease_running_out {
+        if state.safety.activity.is_acting() && is_lease_running_out {
             // Stop now, and kill early enough that all processes are dead when the lease ends
             // (R31).
             let timing = state.timing();
@@ -257,7 +257,7 @@ impl Master {
             return Some(Transition::Follow(StandDelay::from(now)));
         }
 
-        if state.activity.is_stopping() && is_lease_running_out {
+        if state.safety.activity.is_stopping() && is_lease_running_out {
             // The lease ran out before this master could finish stopping and release its term. If
             // it had chosen a successor, stay out of elections for `dead_after`, so that the
             // successor can run first.
@@ -370,7 +370,7 @@ impl Master {
     /// (N9). A master without services counts as the holder only once it has committed the
     /// configuration in this term.
     pub(crate) fn held_until(&self, state: &NodeState) -> Option<Moment> {
-        match state.activity {
+        match state.safety.activity {
             Activity::Acting { until, .. } => Some(until),
             // The node holds the lease without running services. Either it is a caretaker, which
             // only keeps monitoring alive, or all services are stopped for maintenance.
@@ -430,7 +430,7 @@ impl Master {
         now: Moment,
     ) {
         match verdict {
-            Ok(document) => state.disk_state.accept(document),
+            Ok(document) => state.safety.disk_state.accept(document),
             Err(why) => {
                 let outcome = EditOutcome::Rejected(why);
                 return self.replication.edit_tracker.decide(state, asker, outcome);

@@ -35,8 +35,8 @@ impl Master {
         }
 
         // Nothing runs on this node, so it can run for election again at once.
-        if state.activity == Activity::Idle {
-            state.disk_state.adopt_term(term);
+        if state.safety.activity == Activity::Idle {
+            state.safety.disk_state.adopt_term(term);
             return self.stand_again(now);
         }
 
@@ -93,7 +93,7 @@ impl Master {
     /// voters have promised not to vote for anyone else.
     pub(super) fn suspend(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let is_due = state.is_suspended() && state.keeps(Rule::SuspendedStays);
-        if !is_due || !state.activity.is_acting() || self.planned_stop.is_some() {
+        if !is_due || !state.safety.activity.is_acting() || self.planned_stop.is_some() {
             return None;
         }
 

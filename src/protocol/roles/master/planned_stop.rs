@@ -16,7 +16,7 @@
 //!
 //! | waits until | state | limit |
 //! |---|---|---|
-//! | all processes are dead (R37) | `state.activity` | the lease |
+//! | all processes are dead (R37) | `state.safety.activity` | the lease |
 //! | the data positions are compared (R97) | `Master::data_check` | see the module `data_check` |
 //! | the end of the term is committed (R169) | `awaits_record` | `dead_after / 2` |
 //! | the successor has the latest attachment (N9) | `awaits_attachment` | twice `reply_time` |
@@ -258,7 +258,7 @@ impl PlannedStop {
     /// Whether a running program or hook needs longer than `timing.stop` to stop, and this kind of
     /// stop allows that.
     fn is_slow(&self, state: &NodeState) -> bool {
-        state.activity.is_acting()
+        state.safety.activity.is_acting()
             && state.stop_time > state.timing().stop()
             && self.kind != EndKind::Emergency
             && state.keeps(Rule::PlannedEndWaits)
@@ -374,7 +374,9 @@ impl Master {
     /// Updates the kill deadline of a slow stop. Programs may keep stopping for as long as the
     /// lease and their own time limits allow (R83).
     pub(super) fn drain(&mut self, state: &mut NodeState, now: Moment) {
-        let Activity::Stopping { term, is_overdue: false, .. } = state.activity else { return };
+        let Activity::Stopping { term, is_overdue: false, .. } = state.safety.activity else {
+            return;
+        };
         let Some(stop) = &mut self.planned_stop else { return };
         let Some(ordered_kill) = stop.drained_until else { return };
 
@@ -388,7 +390,7 @@ impl Master {
         #[cfg(test)]
         let allowed_until = mutant::drain_until(state, needed_until, allowed_until);
         let overdue_at = allowed_until.earliest(needed_until);
-        state.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
+        state.safety.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
 
         // Each renewal of the lease postpones the kill deadline (`allowed_until`), so send the new
         // deadline to the processes. The order may also carry `limit`, an earlier deadline that
@@ -404,10 +406,10 @@ impl Master {
     /// while there is still something to wait for.
     pub(super) fn finish(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.as_mut()?;
-        stop.was_overdue |= state.activity.is_overdue();
+        stop.was_overdue |= state.safety.activity.is_overdue();
 
         // Wait until all processes are dead and the data positions have been compared (R37, R97).
-        let has_stopped = state.activity == Activity::Idle && self.data_check.is_done;
+        let has_stopped = state.safety.activity == Activity::Idle && self.data_check.is_done;
         if !has_stopped && state.keeps(Rule::StopBeforeRelease) {
             return None;
         }

@@ -96,7 +96,7 @@ impl NodeState {
     /// as alive if it has sent any other message at least one heartbeat interval after the last
     /// renewal.
     pub(crate) fn lost_master(&self, now: Moment) -> Option<&NodeId> {
-        let promise = self.promise.as_ref()?;
+        let promise = self.safety.promise.as_ref()?;
         let peer = self.peers.heard(&promise.holder, now, self.dead_after());
         let is_still_sending = peer.is_some_and(|peer| {
             peer.last_heard.held_since(promise.renewed) >= self.timing().heartbeat()
@@ -172,7 +172,7 @@ impl NodeState {
     /// Returns the active master that this node follows, or this node's own id if it is the active
     /// master.
     pub(crate) fn follows(&self, now: Moment) -> Option<NodeId> {
-        match self.activity {
+        match self.safety.activity {
             Activity::Acting { .. } => Some(self.me.clone()),
             Activity::Stopping { .. } => None,
             // A follower returns the master to which it has promised its support. Ignore a promise
@@ -209,7 +209,7 @@ impl NodeState {
         if let Some(stored_master) = &self.durable().incumbent {
             return stored_master == id;
         }
-        if let Some((_term, recognized_master)) = &self.master_of {
+        if let Some((_term, recognized_master)) = &self.safety.master_of {
             return recognized_master == id;
         }
         self.durable().vote.as_ref() == Some(id)
@@ -220,7 +220,7 @@ impl NodeState {
     pub(crate) fn note_incumbent(&mut self, id: &NodeId) {
         let Durable { accepted, committed, .. } = self.durable();
         let is_needed = allows_caretaker(accepted) || allows_caretaker(committed);
-        self.disk_state.note_incumbent(is_needed.then_some(id));
+        self.safety.disk_state.note_incumbent(is_needed.then_some(id));
     }
 
     /// Returns the last master that is stored on this node's disk, unless that is this node itself.
@@ -298,7 +298,7 @@ impl NodeState {
         // After a crash, this node may not run for election for a while (its quiet period). Other
         // candidates should not wait for it to go first. So it reports itself as not electable
         // until only `dead_after / 2` of that period is left.
-        let is_quiet_after_crash = self.crashed_in.is_some()
+        let is_quiet_after_crash = self.safety.crashed_in.is_some()
             && self.quiet_left(now).is_some_and(|left| left > self.dead_after() / 2);
         self.is_able() && !self.is_held_back(now) && !is_quiet_after_crash
     }

@@ -160,7 +160,7 @@ impl NodeState {
         let moved = self
             .last_move
             .map(|last| MovedByHand { term: last.term, age: now.waited_since(last.at) });
-        let failback = if self.activity.is_acting() {
+        let failback = if self.safety.activity.is_acting() {
             pending(self, now).into_iter().min_by_key(|failback| failback.left)
         } else {
             None
@@ -246,7 +246,7 @@ impl NodeState {
 
     /// Returns the recent fault, if any, that this node has had as master without stepping down.
     pub(crate) fn standing_fault(&self, now: Moment) -> Option<&StopReason> {
-        if !self.activity.is_acting() {
+        if !self.safety.activity.is_acting() {
             return None;
         }
         let (fault, at) = self.fault.as_ref()?;

@@ -83,7 +83,10 @@ impl NodeState {
     /// Resets the count of unsuccessful failbacks once this node, as the preferred master, has run
     /// without problems for `HELPED_AFTER`.
     pub(crate) fn watch_failbacks(&mut self, now: Moment) {
-        if !self.failbacks.is_counting() || !self.activity.is_acting() || !self.fitness.is_fit() {
+        if !self.failbacks.is_counting()
+            || !self.safety.activity.is_acting()
+            || !self.fitness.is_fit()
+        {
             self.failbacks.fit_since = None;
             return;
         }

@@ -134,7 +134,9 @@ impl NodeState {
         // While the master is still writing, compensate for the different sampling times. Once it
         // has stopped, the raw positions are comparable.
         let target = match self.members().find(target) {
-            Some(member) if self.activity.is_acting() => self.estimated_freshness(member, now),
+            Some(member) if self.safety.activity.is_acting() => {
+                self.estimated_freshness(member, now)
+            }
             Some(member) => self.freshness_of(member, now),
             None => None,
         };
@@ -156,7 +158,7 @@ impl NodeState {
         // have stopped, `own` is up to date only if the master has measured it again for the
         // handover.
         let is_own_current = self.fitness.freshness.is_some()
-            && (self.activity.is_acting() || self.has_surveyed_itself());
+            && (self.safety.activity.is_acting() || self.has_surveyed_itself());
         if is_own_current || !self.sampler.has_command {
             return own;
         }
@@ -242,7 +244,7 @@ impl NodeState {
         let own = self.freshness();
         let term = self.term();
         let known = &mut self.last_master.known;
-        if self.activity.is_acting() {
+        if self.safety.activity.is_acting() {
             // If this master's own position is currently unknown, keep the last known one as a
             // lower bound.
             let value = own.or(known.as_ref().map(|known| known.value));

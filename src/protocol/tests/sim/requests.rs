@@ -226,7 +226,7 @@ impl World {
     /// daemon are still running.
     pub(crate) fn look_at_document(&mut self) {
         let acting = self.acting().and_then(|master| self.machines[master].node.as_ref());
-        if let Some(master) = acting.filter(|master| master.state.activity.is_acting()) {
+        if let Some(master) = acting.filter(|master| master.state.safety.activity.is_acting()) {
             self.editing.looked(master.committed());
         }
     }

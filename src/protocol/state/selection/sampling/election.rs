@@ -69,7 +69,8 @@ impl NodeState {
         //   writes no more data.
         // - The candidate reports no samples. It may run an old version, which would not wait for
         //   this node's sample.
-        let is_released = self.releases.values().any(|last| last.term >= request.position.term);
+        let is_released =
+            self.safety.releases.values().any(|last| last.term >= request.position.term);
         let may_use_earlier_sample = is_released
             || self.sample_report_of(from).is_none()
             || !self.keeps(Rule::SampleAfterPreVote);

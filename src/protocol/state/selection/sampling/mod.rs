@@ -333,7 +333,7 @@ impl NodeState {
             return;
         }
 
-        if self.activity.is_acting() {
+        if self.safety.activity.is_acting() {
             self.forget_last_election();
         }
 
@@ -362,7 +362,7 @@ impl NodeState {
     fn may_master_write(&self, now: Moment) -> bool {
         if self.running_promise(now).is_some()
             || self.quiet_left(now).is_some()
-            || self.activity != Activity::Idle
+            || self.safety.activity != Activity::Idle
         {
             return true;
         }
@@ -373,7 +373,7 @@ impl NodeState {
         //
         // After that time, a peer that still names a master shows that it is alive, and that only
         // this node is cut off from it.
-        if let Some(promise) = &self.promise
+        if let Some(promise) = &self.safety.promise
             && now.waited_since(promise.until) < self.dead_after()
         {
             return false;

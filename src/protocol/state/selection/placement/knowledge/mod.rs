@@ -129,7 +129,7 @@ impl NodeState {
                 .map(|id| Candidate { suitability: self.suitability(&id), id })
                 .collect(),
             failback: None,
-            mutation: &self.disk_state.mutation,
+            mutation: &self.safety.disk_state.mutation,
         }
     }
 
@@ -155,7 +155,7 @@ impl NodeState {
     /// state machine.
     pub(crate) fn watch_outages(&mut self, now: Moment) {
         self.watch_starts(now);
-        if !self.activity.is_acting() {
+        if !self.safety.activity.is_acting() {
             self.placement.programs_failed_at = None;
             self.placement.next_step = None;
         }
@@ -280,7 +280,7 @@ impl NodeState {
     /// whole node is unfit, because no start can succeed there and a move should not wait for one.
     fn watch_starts(&mut self, now: Moment) {
         let previous_starts = core::mem::take(&mut self.placement.starts);
-        if !self.activity.is_acting() || self.is_unfit_as_a_whole() {
+        if !self.safety.activity.is_acting() || self.is_unfit_as_a_whole() {
             return;
         }
 

@@ -20,7 +20,7 @@ impl NodeState {
     /// Builds the outage report for this master's heartbeats. Returns `None` if the master is fit
     /// and has nothing to report. An unfit master sends a report even if no workload is down.
     pub(crate) fn reported_outage(&self, now: Moment) -> Option<OutageReport> {
-        if !self.activity.is_acting() {
+        if !self.safety.activity.is_acting() {
             return None;
         }
 

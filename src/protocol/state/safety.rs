@@ -1,0 +1,95 @@
+//! The state on which "never two masters" (P1) rests, and the argument for it.
+//!
+//! 1. **A term has one winner.** A candidate needs the votes of a majority
+//!    ([`Candidate::advance`]). A voter gives one vote per term ([`VoteContext::vote`]), and sends
+//!    it only when it is on disk ([`NodeState::send_after_vote`]).
+//! 2. **A voter that acknowledges a heartbeat gives a promise** ([`follower::on_heartbeat`]). Until
+//!    the promise expires, the voter neither votes for another node nor runs for election
+//!    ([`VoteContext::check_free_to_vote`]). A restarted voter has forgotten its promises, so it
+//!    waits until the longest one must have expired.
+//! 3. **A master acts only under a lease,** which lasts while the master and the voters that are
+//!    bound by promises are a majority ([`LeaseRenewal::lease_end`]). The master counts a promise
+//!    from before the voter gave it, and shortens it by the drift of both clocks
+//!    ([`LeaseRenewal::supported`]). The lease therefore ends before those promises do.
+//! 4. **The master's processes are dead before its lease ends** ([`LeaseRenewal::acting_until`]).
+//!    Their supervisors know that deadline, and enforce it even if the daemon hangs: see the crate
+//!    `supervisor`. Until the processes are dead, the node gives no vote and no promise.
+//! 5. **Any two majorities share a node.** A successor thus needs the vote of the old master, or of
+//!    a voter that supports the old lease. Neither votes while the old processes can run. A node
+//!    that has voted refuses the heartbeats of earlier terms, so the old lease cannot be renewed.
+//!
+//! A promise ends early only if its holder releases its term, which the holder does after its
+//! processes are dead ([`NodeState::note_release`]). Majorities also overlap while the voters
+//! change, because an edit adds or removes only one voter ([`membership_change::check`]).
+//!
+//! The argument assumes that clocks keep within `timing.drift`, that a disk keeps what it has
+//! confirmed, that a killed process dies in time, and that no member lies.
+//! `contrib/doc/guarantees.md` says what happens otherwise.
+//!
+//! [`Candidate::advance`]: crate::roles::candidate::Candidate::advance
+//! [`VoteContext::vote`]: crate::state::vote::VoteContext::vote
+//! [`VoteContext::check_free_to_vote`]: crate::state::vote::VoteContext::check_free_to_vote
+//! [`NodeState::send_after_vote`]: crate::state::node_state::NodeState::send_after_vote
+//! [`NodeState::note_release`]: crate::state::node_state::NodeState::note_release
+//! [`follower::on_heartbeat`]: crate::roles::follower::on_heartbeat
+//! [`LeaseRenewal::lease_end`]: crate::roles::lease_renewal::LeaseRenewal::lease_end
+//! [`LeaseRenewal::supported`]: crate::roles::lease_renewal::LeaseRenewal::supported
+//! [`LeaseRenewal::acting_until`]: crate::roles::lease_renewal::LeaseRenewal::acting_until
+//! [`membership_change::check`]: crate::roles::membership_change::check
+
+use alloc::collections::BTreeMap;
+
+use crate::data::durable::Durable;
+use crate::data::types::{Moment, NodeId, Term, Words};
+use crate::data::undo::ReleasedTerm;
+use crate::state::activity::Activity;
+use crate::state::disk_state::DiskState;
+use crate::state::lease::Promise;
+
+/// The fields that keep this node from helping to make a second master. The roles own two more: a
+/// candidate its tally of votes, and a master its lease.
+#[derive(Clone, Hash, Debug)]
+pub(crate) struct SafetyState {
+    /// The term, the vote, the members and the length of the longest promise, and how much of this
+    /// has reached the disk.
+    pub(crate) disk_state: DiskState,
+    /// This node's last promise not to vote for any node other than the promise's holder. The
+    /// holder's release clears it, but its expiry does not.
+    pub(crate) promise: Option<Promise>,
+    /// Until when this node must neither vote nor run for election, because a promise or lease of
+    /// the previous process may still be running (R12).
+    pub(super) quiet_until: Option<Moment>,
+    /// The state of the processes that run because this node is master.
+    pub(crate) activity: Activity,
+    /// The last term for which this node has recognized a master, and that master (R10).
+    pub(crate) master_of: Option<(Term, NodeId)>,
+    /// The latest term that each former master has released.
+    pub(crate) releases: BTreeMap<NodeId, ReleasedTerm>,
+    /// The term in which an earlier daemon on this node crashed as master. Set once this daemon has
+    /// released that term on its behalf (R79).
+    pub(crate) crashed_in: Option<Term>,
+    /// The reason why this node has withdrawn from the cluster although its disk works, for example
+    /// because a forced recovery has replaced the cluster (R101).
+    pub(crate) withdrawn: Option<Words>,
+}
+
+impl SafetyState {
+    pub(super) fn new(durable: Durable, now: Moment) -> Self {
+        // The quiet period must outlast the longest promise that this node gave before its restart,
+        // which may exceed the current `dead_after` (R12).
+        let longest_promise = durable.promise_high_water;
+        let quiet_until =
+            if longest_promise.is_zero() { None } else { Some(now.after(longest_promise)) };
+
+        Self {
+            disk_state: DiskState::new(durable, now),
+            promise: None,
+            quiet_until,
+            activity: Activity::Idle,
+            master_of: None,
+            releases: BTreeMap::new(),
+            crashed_in: None,
+            withdrawn: None,
+        }
+    }
+}
