@@ -17,4 +17,6 @@ pub mod settings;
 #[cfg(test)]
 extern crate self as quorate_probe;
 #[cfg(test)]
+mod mutant;
+#[cfg(test)]
 mod tests;

@@ -21,7 +21,6 @@ pub mod charset;
 pub mod cookies;
 pub(crate) mod rdap;
 pub mod program;
-pub mod redact;
 
 use quorate_system::poll::Deadline;
 

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_alerting::observation::{DETAIL_BYTES_MAX, Measurement};
+use quorate_config::settings::redact::redact;
 use quorate_protocol::text::shortened;
 use quorate_protocol::time::WallTime;
 
-use crate::client::redact::redact;
 use crate::client::stream::ConnectionTrace;
 use crate::client::trust::ChainEnd;
 use crate::client::{ClientError, FailedAttempt, certificate};
@@ -135,7 +135,10 @@ impl<'a> Evidence<'a> {
     /// through this function before it is shown.
     pub(super) fn quote(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(&bytes[..bytes.len().min(DETAIL_BYTES_MAX)]);
-        shortened(redact(text.trim(), &self.secrets), QUOTE_BYTES_MAX)
+        let redacted = redact(text.trim(), &self.secrets);
+        #[cfg(test)]
+        let redacted = crate::mutant::redacted(text.trim(), redacted);
+        shortened(redacted, QUOTE_BYTES_MAX)
     }
 
     /// Returns the transcript, followed by the redacted beginning of the response.

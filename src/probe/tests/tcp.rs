@@ -17,6 +17,19 @@ fn a_closed_port_a_wrong_answer_and_no_answer_are_down() {
     assert!(ask("-ERR 's3same'").down("lacks \"+OK\"").0.detail.ends_with("< -ERR '<secret>'"));
 }
 
+/// N16
+#[test]
+#[cfg(debug_assertions)]
+fn the_tests_detect_an_answer_that_is_not_redacted() {
+    use quorate_alerting::mutant::{DISABLED, MonitorRule};
+
+    DISABLED.set(Some(MonitorRule::Redaction));
+    let outcome = std::panic::catch_unwind(a_closed_port_a_wrong_answer_and_no_answer_are_down);
+    DISABLED.set(None);
+
+    assert!(outcome.is_err());
+}
+
 #[test]
 fn forbidden_text_is_also_found_after_the_expected_text() {
     // `ask` probes a server that sends `+OK`, then `filler` bytes, then `last`. The server keeps

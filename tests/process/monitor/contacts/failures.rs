@@ -236,14 +236,3 @@ fn a_token_that_a_provider_quotes_is_removed_from_the_failure() {
     let failure = Sender::to(&mock.at("webhook: {url: URL, token: canary-0123}")).failure();
     assert_has(&failure.reason, &["unknown token <secret>"]);
 }
-
-/// N16
-#[test]
-#[cfg(debug_assertions)]
-fn the_tests_detect_a_failure_message_that_is_not_redacted() {
-    let rule = quorate_alerting::mutant::MonitorRule::Redaction;
-    assert!(super::fails_without_rule(
-        rule,
-        a_token_that_a_provider_quotes_is_removed_from_the_failure
-    ));
-}
