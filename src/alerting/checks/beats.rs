@@ -378,7 +378,7 @@ impl Beats {
     ) -> NextBeat {
         NextBeat {
             wait: self.track_wait(name, state.since, now),
-            due: next_slot(check, state.since),
+            due: first_slot(check, state),
             last: LastBeat::Never,
         }
     }
@@ -613,9 +613,39 @@ impl RunProgress {
     }
 }
 
-/// Returns when the beat that follows one at the time `arrived` is due, without the grace period.
-/// Returns `None` if the time zone of the check's schedule is unknown.
-pub fn next_due(check: &CheckPolicy, state: &SubjectState, arrived: WallTime) -> Option<WallTime> {
+/// Returns when the next beat of a job is due, without the grace period. For a job that is late,
+/// this time is in the past. `received` is the time of the last beat, if that is known for certain.
+pub fn next_due(
+    check: &CheckPolicy,
+    state: &SubjectState,
+    received: Option<WallTime>,
+    now: WallTime,
+) -> Option<WallTime> {
+    match (received, state.beat) {
+        (Some(arrived), _) => due_after_beat(check, state, arrived),
+        // If the job is up although that time has passed, a beat has probably gone unrecorded.
+        (None, Some(recorded)) => due_after_beat(check, state, recorded)
+            .filter(|due| now < *due || state.state != CheckState::Up),
+        // The first beat is awaited from `since`. Once that beat is missed, `since` is the start of
+        // the outage instead.
+        (None, None) if state.state != CheckState::Unknown => None,
+        (None, None) if check.beat.schedule.is_some() => first_slot(check, state),
+        (None, None) => due_after_beat(check, state, state.since),
+    }
+}
+
+/// Returns the slot in which a job's first beat is due, if the job has a schedule.
+fn first_slot(check: &CheckPolicy, state: &SubjectState) -> Option<WallTime> {
+    next_slot(check, state.since)
+}
+
+/// Returns when the beat that follows one at the time `arrived` is due. Returns `None` if the time
+/// zone of the check's schedule is unknown.
+fn due_after_beat(
+    check: &CheckPolicy,
+    state: &SubjectState,
+    arrived: WallTime,
+) -> Option<WallTime> {
     if check.beat.schedule.is_none() {
         return Some(arrived.after(check.every));
     }

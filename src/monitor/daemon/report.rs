@@ -110,8 +110,7 @@ fn received_beat(
     (beat.term >= view.term && beat.time >= recorded).then_some(beat)
 }
 
-/// Returns when the next beat of a job is due, without the grace period. For a job that is late,
-/// this time is in the past.
+/// Returns when the master expects the next beat of a job, or `None` if it expects none.
 fn next_beat_due(
     view: &MonitorView,
     policy: &CheckPolicy,
@@ -122,17 +121,9 @@ fn next_beat_due(
         return None;
     }
 
-    match (received, state.beat) {
-        (Some(beat), _) => beat.next_slot.or_else(|| beats::next_due(policy, state, beat.time)),
-        // If the job is up although that time has passed, a beat has probably gone unrecorded.
-        (None, Some(recorded)) => beats::next_due(policy, state, recorded)
-            .filter(|due| view.now.wall < *due || state.state != CheckState::Up),
-        // The first beat is awaited from `since`. Once that beat is missed, `since` is the start of
-        // the outage instead.
-        (None, None) if state.state != CheckState::Unknown => None,
-        (None, None) if policy.beat.schedule.is_some() => beats::next_slot(policy, state.since),
-        (None, None) => Some(state.since.after(policy.every)),
-    }
+    let announced = received.and_then(|beat| beat.next_slot);
+    let arrived = received.map(|beat| beat.time);
+    announced.or_else(|| beats::next_due(policy, state, arrived, view.now.wall))
 }
 
 /// Returns the current result of `node` for the check `name`. If there is none, the outcome is
