@@ -608,9 +608,15 @@ fn a_heartbeat_that_became_overdue_while_all_nodes_were_off_is_unknown_then_down
 fn a_check_with_frequent_heartbeats_stays_up_across_a_failover() {
     let mut world = watched_job();
     (0..5).for_each(|_| world.beat_and_run_for(40));
+
     world.crash(0);
     world.run_for(20);
+    assert_eq!(world.master_node(), Some(1));
     assert_eq!(world.state(0), CheckState::Up);
+
+    // The successor does watch the job.
+    world.run_for(100);
+    assert_eq!(world.state(0), CheckState::Down);
 }
 
 /// M29
