@@ -2,6 +2,7 @@
 //! reading at [`incidents`].
 
 pub mod verdict;
+pub mod uncounted;
 pub mod reach;
 pub mod beats;
 pub(crate) mod incidents;

@@ -241,9 +241,8 @@ impl<'a> Evidence<'a> {
     /// Returns `None` if several nodes own the address. Some addresses exist on every machine, such
     /// as that of a Docker bridge, and so do not identify a host (M31).
     pub(crate) fn host_of(&self, name: &Name) -> Option<&'a NodeReport> {
-        let mut hosts = self.reports.of(name).iter().filter(|report| {
-            report.observation.result.is_own_address
-                && self.vote(report) == ProbeOutcome::Up
+        let mut hosts = self.reports.of_hosts(name).filter(|report| {
+            self.vote(report) == ProbeOutcome::Up
                 && self.reports.is_reporting(&report.node, self.now)
         });
 

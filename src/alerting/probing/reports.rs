@@ -276,9 +276,10 @@ impl ReportTable {
         self.of(check).iter().find(|report| report.node == *node)
     }
 
-    /// Returns whether a node has last reached the target of a check at an address of its own.
-    pub fn is_up_on_host(&self, check: &str) -> bool {
-        self.of(check).iter().any(|report| report.observation.result.is_own_address)
+    /// Returns the reports of the nodes that have last reached the target of a check at an address
+    /// of their own.
+    pub(crate) fn of_hosts(&self, check: &str) -> impl Iterator<Item = &NodeReport> + use<'_> {
+        self.of(check).iter().filter(|report| report.observation.result.is_own_address)
     }
 
     /// Returns when the last batch from `node` arrived.

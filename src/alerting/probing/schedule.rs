@@ -172,7 +172,7 @@ impl ProbeSchedule {
     /// The master discards a probe that began before it took over, or before it first received a
     /// batch from this node. The node cannot know these times, and its next turn may be a day away.
     /// If the check's interval is short, the regular probe comes soon enough.
-    pub fn repeat_uncounted_change(
+    pub(crate) fn repeat_uncounted_change(
         &mut self,
         check: &CheckPolicy,
         verdict: impl FnOnce() -> ProbeOutcome,
@@ -189,7 +189,7 @@ impl ProbeSchedule {
     ///
     /// Such a failure counts only if a probe finds it again after `UNSERVED_AFTER`. Other failures
     /// shorten the interval, and get that probe anyway.
-    pub fn repeat_rejected_request(
+    pub(crate) fn repeat_rejected_request(
         &mut self,
         check: &CheckPolicy,
         is_outvoted_by_host: impl FnOnce() -> bool,

@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock;
 use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
+use crate::observation::ProbeOutcome;
 use crate::record::identity::{ByEntry, EntryIdentity};
 use crate::record::watch::WatchRecord;
 
@@ -118,6 +119,13 @@ impl Record {
     /// Returns the current state of `subject`, or `Unknown` if none is recorded.
     pub fn state_of(&self, subject: &Subject) -> CheckState {
         self.states.get(subject).map(|recorded| recorded.state).unwrap_or_default()
+    }
+
+    /// Returns the master's verdict on `check`. `node` is given for a check with `on: each`. A
+    /// check without a recorded state counts as up.
+    pub fn verdict_on(&self, check: &Name, node: Option<&Name>) -> ProbeOutcome {
+        let subject = Subject::Check(check.clone(), node.cloned());
+        self.states.get(&subject).map_or(ProbeOutcome::Up, SubjectState::verdict)
     }
 
     /// Returns the cluster-wide state of `check` (as opposed to a per-node state), and creates that

@@ -23,6 +23,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_alerting::checks::uncounted::reprobe_uncounted;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::common_cause::CommonCause;
@@ -329,8 +330,8 @@ impl Prober {
             // Skip this check unless the commit makes the master discard its earlier probe results.
             // Three events cause that (M7): there is a new master, the check has a new verdict, or
             // a check that it depends on has recovered.
-            let verdict = verdict_in(new, name, node.as_ref());
-            let has_new_verdict = verdict != verdict_in(old, name, node.as_ref());
+            let verdict = new.shown.record.verdict_on(name, node.as_ref());
+            let has_new_verdict = verdict != old.shown.record.verdict_on(name, node.as_ref());
             let has_recovered_dependency = policy
                 .dependencies(self.uplink.as_ref())
                 .any(|it| is_failing_in(old, it) && !is_failing_in(new, it));
@@ -356,16 +357,12 @@ impl Prober {
     /// `reprobe_discarded` and `reprobe_after_cut` miss a result that is confirmed only after their
     /// event (M7, M31).
     pub(super) fn reprobe_uncounted(&mut self, committed: &CommittedState, now: Now) {
-        for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
-            let Some(schedule) = schedule else { continue };
-            let node = (policy.mode == CheckMode::EachNode).then_some(&self.monitor.node);
-            let verdict = || verdict_in(committed, name, node);
-            schedule.repeat_uncounted_change(policy, verdict, now.local);
-
-            let is_outvoted_by_host =
-                || verdict() != ProbeOutcome::Down && self.monitor.reports().is_up_on_host(name);
-            schedule.repeat_rejected_request(policy, is_outvoted_by_host, now.local);
-        }
+        let checks = self
+            .checks
+            .iter_mut()
+            .filter_map(|(name, check)| Some((name, &check.policy, check.schedule.as_mut()?)));
+        let record = &committed.shown.record;
+        reprobe_uncounted(checks, &self.monitor.node, record, &self.monitor.reports(), now.local);
     }
 
     /// Repeats this node's failed probes when the master becomes reachable again after a lost
@@ -442,18 +439,12 @@ impl Prober {
     }
 }
 
-/// Returns the master's verdict on the check `name`. `node` is given for a check with `on: each`. A
-/// check without a recorded state counts as up.
-fn verdict_in(committed: &CommittedState, name: &Name, node: Option<&Name>) -> ProbeOutcome {
-    let subject = Subject::Check(name.clone(), node.cloned());
-    committed.shown.record.states.get(&subject).map_or(ProbeOutcome::Up, |it| it.verdict())
-}
-
 /// Returns whether the check `name` is recorded as down or unreachable. This is wider than the
 /// record's own flag `is_failing`, which is set only if the verdict is `Down`.
 fn is_failing_in(committed: &CommittedState, name: &Name) -> bool {
     let state = committed.shown.record.state_of(&Subject::Check(name.clone(), None));
-    state == CheckState::Unreachable || verdict_in(committed, name, None) == ProbeOutcome::Down
+    state == CheckState::Unreachable
+        || committed.shown.record.verdict_on(name, None) == ProbeOutcome::Down
 }
 
 /// Runs one probe of `check` on another thread, which sends the result to the `monitor` thread.

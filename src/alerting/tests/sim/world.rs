@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use super::replica::Replica;
 pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
+use crate::checks::uncounted::reprobe_uncounted;
 use crate::clock::ClusterClock;
 use crate::command::{CommandRefusal, MonitorCommand};
-use crate::config::{CheckMode, CheckPolicy, ContactPolicy, MonitorConfig};
+use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::coordinator::Coordinator;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::policy::noise::HOURLY_INCIDENTS_MAX;
@@ -463,19 +464,10 @@ impl World {
     fn reprobe_uncounted(&mut self, node: usize) {
         let now = self.now(node).local;
         let machine = &mut self.machines[node];
-        for ((name, check), schedule) in self.config.checks.iter().zip(&mut machine.schedules) {
-            let Some(schedule) = schedule else { continue };
-            let verdict = || {
-                let node = (check.mode == CheckMode::EachNode).then(|| machine.name.clone());
-                let state = self.committed.states.get(&Subject::Check(name.clone(), node));
-                state.map_or(ProbeOutcome::Up, |it| it.verdict())
-            };
-            schedule.repeat_uncounted_change(check, verdict, now);
-
-            let is_outvoted_by_host =
-                || verdict() != ProbeOutcome::Down && machine.reports.is_up_on_host(name);
-            schedule.repeat_rejected_request(check, is_outvoted_by_host, now);
-        }
+        let checks = self.config.checks.iter().zip(&mut machine.schedules);
+        let probed =
+            checks.filter_map(|((name, check), schedule)| Some((name, check, schedule.as_mut()?)));
+        reprobe_uncounted(probed, &machine.name, &self.committed, &machine.reports, now);
     }
 
     /// Makes every node probe a check early if planned work on it (a maintenance window or a
