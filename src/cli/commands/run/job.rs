@@ -27,7 +27,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 
 use super::events::{self, RunEvent};
-use super::job_notes::{JobNotes, JobWait};
+use super::job_notes::{JobNotes, JobWait, slot_name};
 use super::mastership::MasterRun;
 use super::output::OutputTail;
 use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_be_temporary, print, report_error};
@@ -349,7 +349,7 @@ impl<'a> JobClient<'a> {
         let grant = GrantReport { at: quorate_supervisor::now().into(), ..grant };
         let mut run_spec = self.run.run_spec(&grant);
         run_spec.environment.push((environment::JOB.to_owned(), self.claim.job.to_string()));
-        run_spec.environment.push((environment::SLOT.to_owned(), self.slot()));
+        run_spec.environment.push((environment::SLOT.to_owned(), slot_name(&self.claim)));
         let capture = self.capture_output();
 
         // Suppress the warning about a missing control group. Jobs are usually started by cron,
@@ -362,7 +362,7 @@ impl<'a> JobClient<'a> {
             return Some(exit.code);
         }
 
-        let message = format!("the run of {} was interrupted", self.slot());
+        let message = format!("the run of {} was interrupted", slot_name(&self.claim));
         // Repeat the run only with `--again`, and not if a signal has asked this process to exit.
         if !self.claim.repeats || exit.was_asked {
             return Some(self.report_error(&message, exit.code));
@@ -397,7 +397,7 @@ impl<'a> JobClient<'a> {
     /// has been started after all.
     fn report_missed(&self) -> u8 {
         let request = Request::ChangeJobs { change: JobChange::Missed(self.claim.clone()) };
-        let slot = self.slot();
+        let slot = slot_name(&self.claim);
         let wait = humantime::format_duration(self.wait);
 
         let message = match client::ask::<()>(self.run.socket_path, &request, CHANGE_LIMIT) {
@@ -429,11 +429,6 @@ impl<'a> JobClient<'a> {
 
     fn is_overdue(&self) -> bool {
         quorate_supervisor::now().has_surely_reached(self.deadline)
-    }
-
-    /// Formats the start time of the slot.
-    fn slot(&self) -> String {
-        clock::wall_text_of_seconds(self.claim.slot.from.0)
     }
 
     /// Prints an error message with the job's name, and returns `code`.

@@ -55,7 +55,7 @@ impl<'a> JobNotes<'a> {
                  after that. To run the job now, press Ctrl-C and type the command on the master",
                 self.master(),
                 humantime::format_duration(limit),
-                self.slot()
+                slot_name(&self.claim)
             ),
             JobWait::End => format!("{}; waiting for its end, because of --again", self.result()),
         });
@@ -79,7 +79,7 @@ impl<'a> JobNotes<'a> {
 
     /// Describes the last run in the slot.
     fn result(&self) -> String {
-        let slot = self.slot();
+        let slot = slot_name(&self.claim);
         let jobs = match self.jobs() {
             Ok(report) => report.jobs,
             Err(why) => {
@@ -112,11 +112,12 @@ impl<'a> JobNotes<'a> {
         client::ask(self.socket, &Request::Jobs {}, ANSWER_LIMIT).map_err(|error| error.to_string())
     }
 
-    fn slot(&self) -> String {
-        clock::wall_text_of_seconds(self.claim.slot.from.0)
-    }
-
     fn print(&self, text: &str) {
         print(Level::Info, &format!("job {}: {text}", self.claim.job));
     }
+}
+
+/// Returns the name of the claimed slot, which is its start time.
+pub(super) fn slot_name(claim: &Claim) -> String {
+    clock::wall_text_of_seconds(claim.slot.from.0)
 }
