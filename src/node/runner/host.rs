@@ -93,10 +93,6 @@ impl Host {
             return;
         };
 
-        for run in self.runs.values_mut() {
-            run.adopt_stop_time(new);
-        }
-
         // Restart the `health` probes if they have changed. If the `check` probes have changed,
         // only stop them, because the state machine decides when they start.
         if old.as_ref().is_none_or(|old| old.health != new.health) {
@@ -183,7 +179,9 @@ impl Host {
             if has_just_got_supervisor {
                 self.has_new_supervisor = true;
             } else {
-                run.advance(now, &self.steps);
+                let hosted = self.services.get(run.service_name());
+                let service = hosted.and_then(|it| it.service.as_deref());
+                run.advance(now, service, &self.steps);
             }
         }
         self.sweep(now);

@@ -59,6 +59,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::settings::service::Service;
 use quorate_config::wire::run_session::SpanReport;
 use quorate_protocol::runner::definition::{Role, START_TIMEOUT, Step};
 use quorate_protocol::runner::effects::{FailureCause, RunId, StepFailure, StepProgress};
@@ -231,8 +232,6 @@ pub(super) struct StepRun {
     /// Decides whether the check of a unit can be skipped. Set only for a unit step, once it has
     /// started.
     unit_check: Option<UnitCheck>,
-    /// The service's present `stop` time, which may have changed since the step was started.
-    stop_time: Duration,
     /// The thread that asks a resident `check`. It exists only in the stage `Started`.
     resident_check: Option<ProbeThread<Option<CheckResult>>>,
     requested_check: Option<RequestedCheck>,
@@ -284,7 +283,6 @@ impl StepRun {
 
     fn new(applied: AppliedStep, limits: Option<Limits>, launch: Launch, now: Moment) -> Self {
         Self {
-            stop_time: applied.context.stop_time(),
             applied,
             supervisor: Supervisor::Launching(launch, now.after(START_TIMEOUT)),
             notice: None,
@@ -432,13 +430,15 @@ impl StepRun {
 
     /// Handles the supervisor's reports, and sends it any commands that are due. Gives up on a
     /// supervisor that has missed its kill deadline.
-    pub(super) fn advance(&mut self, now: Moment, host: &StepHost) {
+    ///
+    /// `service` is the present definition of the step's service, unless its file has been deleted.
+    pub(super) fn advance(&mut self, now: Moment, service: Option<&Service>, host: &StepHost) {
         self.receive(now);
         self.receive_resident_check(now);
 
         match (&self.supervisor, self.new_limits) {
             (Supervisor::Command(_), Some(limits)) => self.drive_command(now, limits),
-            (Supervisor::Hooks(_), Some(limits)) => self.drive_hooks(now, limits, host),
+            (Supervisor::Hooks(_), Some(limits)) => self.drive_hooks(now, limits, service, host),
             // A run without lease deadlines only runs `stop`, to clean up after an earlier run of
             // the step. It always has a `Hooks` supervisor.
             (Supervisor::Hooks(_), None) => self.drive_cleanup(host),
@@ -452,6 +452,10 @@ impl StepRun {
         if self.stage != Stage::Started {
             self.resident_check = None;
         }
+    }
+
+    pub(super) fn service_name(&self) -> &str {
+        &self.applied.context.service
     }
 
     /// Runs the `stop` program of a cleanup, as soon as the supervisor accepts commands.

@@ -50,7 +50,13 @@ const CHECK_FAILURES_MAX: u32 = 2;
 
 impl StepRun {
     /// Advances a script or unit step by sending the next command to its hook supervisor.
-    pub(super) fn drive_hooks(&mut self, now: Moment, limits: Limits, host: &StepHost) {
+    pub(super) fn drive_hooks(
+        &mut self,
+        now: Moment,
+        limits: Limits,
+        service: Option<&Service>,
+        host: &StepHost,
+    ) {
         let has_new_limits = self.limits.replace(limits) != Some(limits);
         let is_lease_lost = now.may_have_reached(limits.until);
         let stop_time = limits.stop_time();
@@ -103,14 +109,14 @@ impl StepRun {
                     // `undo: None` keeps the `stop` program that the supervisor already has.
                     self.send(&HookCommand::Stop { kill, undo: None });
                 } else if is_idle && !is_lease_lost {
-                    self.stop_or_check(now, host);
+                    self.stop_or_check(now, service, host);
                 }
             }
         }
     }
 
     /// Begins the planned stop if one was requested, and otherwise runs the check if that is due.
-    fn stop_or_check(&mut self, now: Moment, host: &StepHost) {
+    fn stop_or_check(&mut self, now: Moment, service: Option<&Service>, host: &StepHost) {
         if self.wants_stop {
             self.stage = Stage::Stopping;
             // A planned stop needs no timeout of its own, because the step's deadlines limit it.
@@ -119,26 +125,22 @@ impl StepRun {
                 self.disarm(now);
             }
         } else {
-            self.check_if_due(now, host);
+            self.check_if_due(now, service, host);
         }
     }
 
-    /// Applies the `stop` time of a changed `service` to the checks of a unit that belongs to it.
-    pub(in crate::runner) fn adopt_stop_time(&mut self, service: &Service) {
-        if service.name == self.applied.context.service {
-            self.stop_time = service.stop;
-        }
-    }
-
-    fn check_if_due(&mut self, now: Moment, host: &StepHost) {
+    fn check_if_due(&mut self, now: Moment, service: Option<&Service>, host: &StepHost) {
         if let Step::Unit { name, .. } = &self.applied.step {
             self.unit_check.get_or_insert_with(|| UnitCheck::start(name, &host.launcher));
         }
 
+        // The `stop` time may have changed since the step was started.
+        let stop_time = service.map_or(self.applied.context.stop_time(), |it| it.stop);
+
         // Periodic checks of a unit are skipped while its state files and processes look unchanged.
         // If they have changed since a skipped check, check at once.
         let is_urgent =
-            self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(self.stop_time, now));
+            self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(stop_time, now));
         let Some(due_at) = self.next_check else { return };
         let is_requested = self.requested_check.is_some();
         if !is_urgent && !is_requested && !now.may_have_reached(due_at) {
@@ -154,7 +156,7 @@ impl StepRun {
         let can_skip = self
             .unit_check
             .as_mut()
-            .is_some_and(|unit| unit.skip_due_check(has_passed, self.stop_time, now));
+            .is_some_and(|unit| unit.skip_due_check(has_passed, stop_time, now));
         if can_skip {
             self.next_check = Some(now.after(CHECK_EVERY));
         } else {
