@@ -7,7 +7,6 @@
 //! even if it is told to create the cluster. Likewise, a node that has lost its list of peers does
 //! not create a cluster alone.
 
-use std::fs;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
@@ -36,22 +35,12 @@ use crate::setup::gathering;
 use crate::setup::init::{self, InitOptions, InitPlan};
 use crate::setup::join::{self, JoinOptions};
 use crate::setup::serve_flags::ServeFlags;
-use crate::storage::config_files;
-use crate::storage::state_file::STATE_FILE;
+use crate::setup::state_origin::{StateOrigin, has_state, is_awaited, lacks_token, retry_reason};
 
 /// The flags that only set a key in node.yaml, each with that key.
 const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
 /// The name of a cluster that is founded from `--peers` without `--cluster`.
 const CLUSTER_DEFAULT: &str = "quorate";
-
-/// Where the daemon's state file came from.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum StateOrigin {
-    /// The state existed when the daemon started.
-    Disk,
-    /// This process created the state from its flags.
-    FirstStart,
-}
 
 /// Creates the node's state if none exists and the flags specify how. The node waits indefinitely
 /// for its token, its peers and the cluster. Returns `Break` if a signal ends that wait.
@@ -103,14 +92,6 @@ fn lost_list_message(evidence: &str) -> String {
          nodes, or a token in QUORATE_JOIN. For a cluster of one node, use --cluster NAME without \
          a secret and without --peers"
     )
-}
-
-pub(super) fn has_state(paths: &Paths) -> Result<bool, Failure> {
-    let directory = &paths.state_dir.path;
-    fs::exists(directory.join(STATE_FILE)).map_err(|error| {
-        let what = format!("cannot look for a state in {}", directory.display());
-        Failure::of_system(Exit::InputOutput, &what, &error)
-    })
 }
 
 /// Returns what the member `node` needs to answer the roll calls of nodes that have not joined yet.
@@ -172,21 +153,6 @@ pub(crate) fn log_differences(flags: &ServeFlags, settings: &NodeSettings, docum
     let token = flags.token().and_then(|from| join::read_token(&from).ok());
     if token.is_some_and(|token| token.cluster != config.cluster) {
         log::warn!("the token is ignored: it is for another cluster than {cluster_name}");
-    }
-}
-
-/// Returns whether the token is expected in a file that is still missing or empty.
-fn is_awaited(token: &TokenFrom) -> Result<bool, Failure> {
-    let TokenFrom::File(file) = token else { return Ok(false) };
-    Ok(config_files::read_if_there(file)?.is_none_or(|text| text.trim().is_empty()))
-}
-
-/// Returns whether there is no token to join with: either none is configured, or its file is still
-/// missing or empty.
-pub(super) fn lacks_token(token: Option<&TokenFrom>) -> Result<bool, Failure> {
-    match token {
-        Some(token) => is_awaited(token),
-        None => Ok(true),
     }
 }
 
@@ -350,17 +316,6 @@ fn join(options: &JoinOptions, flags: &ServeFlags) -> Result<StateOrigin, Failur
             last_logged = why;
         }
         pause(join::ROUND_EVERY);
-    }
-}
-
-/// Returns the message of a failed join that is worth repeating. Any other failure is an error.
-pub(super) fn retry_reason(failure: Failure) -> Result<String, Failure> {
-    match failure {
-        Failure { exit: Exit::Unreachable | Exit::TryAgain, message } => Ok(message),
-        // The cluster has rejected this node for good. Return the error through `invalid`, whose
-        // exit code tells the service manager not to restart the daemon.
-        Failure { exit: Exit::No, message } => Err(invalid(message)),
-        failure => Err(failure),
     }
 }
 

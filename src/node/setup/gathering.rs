@@ -32,10 +32,10 @@ use rustls::ClientConfig;
 use self::waiting_room::WaitingRoom;
 use crate::network::roll_call::{Roll, RollOutcome};
 use crate::network::tls::{self, Keys};
-use crate::setup::first_start::{StateOrigin, has_state, lacks_token, retry_reason};
 use crate::setup::founder::{self, Invited};
 use crate::setup::init::{self, InitPlan};
 use crate::setup::join;
+use crate::setup::state_origin::{StateOrigin, has_state, lacks_token, retry_reason};
 
 /// The conclusion from one round of the roll call.
 enum RoundResult {

@@ -43,10 +43,10 @@ use crate::network::identity_checks::recoveries::{ends_for, is_end_of_cluster, i
 use crate::network::identity_checks::{founded_beside, refusal_by_older};
 use crate::network::recovery_watch::{announce_end, ask_former_voters};
 use crate::network::tls::Keys;
-use crate::setup::first_start::StateOrigin;
 use crate::setup::identity;
 use crate::setup::init;
 use crate::setup::recovery::old_states;
+use crate::setup::state_origin::StateOrigin;
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;

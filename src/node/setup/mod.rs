@@ -11,4 +11,5 @@ pub mod join;
 pub(crate) mod load_state;
 pub mod recovery;
 pub mod serve_flags;
+pub(crate) mod state_origin;
 pub mod used_terms;

@@ -29,7 +29,7 @@ use crate::network::session::{HANDSHAKE_LIMIT, Session};
 use crate::network::socket;
 use crate::network::tls::{Keys, Listening};
 use crate::sd_notify::ServiceManager;
-use crate::setup::first_start::has_state;
+use crate::setup::state_origin::has_state;
 
 /// How long the listener may take to notice that the wait has ended.
 const CLOSE_WITHIN: Duration = Duration::from_millis(100);
