@@ -37,8 +37,8 @@ fn every_rule_is_cited_or_names_the_file_that_implements_it() {
 }
 
 /// `keeps(Rule::X)` returns true, except in a mutation test that disables rule X. To keep the real
-/// logic readable, such a call must follow `&&` or `||`. Any other wrong code belongs in the file of
-/// the mutants.
+/// logic readable, such a call must follow `&&` or `||`. Any other wrong code belongs in the file
+/// of the mutants.
 #[test]
 fn a_mutant_switch_follows_the_real_condition() {
     let mut switches = 0;

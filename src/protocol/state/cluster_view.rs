@@ -420,7 +420,7 @@ impl ClusterView {
             MasterSource::Direct => ChangeReason::PromiseExpired,
             MasterSource::ToldBy(_) => {
                 // Check whether this node had promised to support the old master. It had if it ever
-                // received that master's heartbeats (`was_direct`). `state.safety.promise` alone would not
+                // received that master's heartbeats (`was_direct`). The stored promise would not
                 // show this reliably, because a vote for the successor overwrites it.
                 let had_promised = self.was_direct
                     || state.safety.promise.as_ref().is_some_and(|p| p.holder == old.id);

@@ -5,26 +5,36 @@
 //!    it only when it is on disk ([`NodeState::send_after_vote`]).
 //! 2. **A voter that acknowledges a heartbeat gives a promise** ([`follower::on_heartbeat`]). Until
 //!    the promise expires, the voter neither votes for another node nor runs for election
-//!    ([`VoteContext::check_free_to_vote`]). A restarted voter has forgotten its promises, so it
-//!    waits until the longest one must have expired.
+//!    ([`VoteContext::check_free_to_vote`]).
 //! 3. **A master acts only under a lease,** which lasts while the master and the voters that are
 //!    bound by promises are a majority ([`LeaseRenewal::lease_end`]). The master counts a promise
-//!    from before the voter gave it, and shortens it by the drift of both clocks
-//!    ([`LeaseRenewal::supported`]). The lease therefore ends before those promises do.
+//!    from before the voter gave it ([`LeaseRenewal::supported`]), and shortens it by the drift of
+//!    both clocks ([`Timing::lease_length`]). The lease therefore ends before those promises do.
 //! 4. **The master's processes are dead before its lease ends** ([`LeaseRenewal::acting_until`]).
-//!    Their supervisors know that deadline, and enforce it even if the daemon hangs: see the crate
-//!    `supervisor`. Until the processes are dead, the node gives no vote and no promise.
+//!    Their supervisors know that deadline, and enforce it even if the daemon hangs. Until
+//!    [`lease_holders`] reports the processes dead, the node gives no vote and no promise.
 //! 5. **Any two majorities share a node.** A successor thus needs the vote of the old master, or of
 //!    a voter that supports the old lease. Neither votes while the old processes can run. A node
 //!    that has voted refuses the heartbeats of earlier terms, so the old lease cannot be renewed.
 //!
-//! A promise ends early only if its holder releases its term, which the holder does after its
-//! processes are dead ([`NodeState::note_release`]). Majorities also overlap while the voters
-//! change, because an edit adds or removes only one voter ([`membership_change::check`]).
+//! Three events need more rules:
+//!
+//! - **A restart.** The node has forgotten its promises and its lease, so it stays out of elections
+//!   until the longest one must have expired (`quiet_until`). A node that has lost its disk does
+//!   not count at all ([`NodeState::is_voter_with_disk`]).
+//! - **The early end of a promise.** A master releases its term only after its processes are dead
+//!   ([`NodeState::note_release`]). The heartbeat of a later master also replaces a promise. That
+//!   master has already won, so by step 5 the old processes are dead.
+//! - **A change of voters.** As in Raft, majorities keep overlapping. An edit adds or removes one
+//!   voter ([`membership_change::check`]), and only after the previous version is committed in the
+//!   master's term ([`edit_check::check_readiness`]). A candidacy is tied to one version, and a
+//!   voter with a newer one refuses it. Until the commit, the lease needs both majorities.
 //!
 //! The argument assumes that clocks keep within `timing.drift`, that a disk keeps what it has
-//! confirmed, that a killed process dies in time, and that no member lies.
-//! `contrib/doc/guarantees.md` says what happens otherwise.
+//! confirmed and is never cloned, that the kernel runs a supervisor and ends a killed process in
+//! time, and that no member lies. It covers one cluster: `identity` deals with a second one, from
+//! a repeated founding or a forced recovery. A unit, a mount or an address can outlive the master's
+//! processes, and [`holders`] tracks those. `contrib/doc/guarantees.md` has the exact limits.
 //!
 //! [`Candidate::advance`]: crate::roles::candidate::Candidate::advance
 //! [`VoteContext::vote`]: crate::state::vote::VoteContext::vote
@@ -36,6 +46,11 @@
 //! [`LeaseRenewal::supported`]: crate::roles::lease_renewal::LeaseRenewal::supported
 //! [`LeaseRenewal::acting_until`]: crate::roles::lease_renewal::LeaseRenewal::acting_until
 //! [`membership_change::check`]: crate::roles::membership_change::check
+//! [`edit_check::check_readiness`]: crate::roles::edit_check::check_readiness
+//! [`NodeState::is_voter_with_disk`]: crate::state::node_state::NodeState::is_voter_with_disk
+//! [`Timing::lease_length`]: crate::data::timing::Timing::lease_length
+//! [`lease_holders`]: crate::mastership::lease_holders
+//! [`holders`]: crate::mastership::holders
 
 use alloc::collections::BTreeMap;
 
@@ -46,8 +61,8 @@ use crate::state::activity::Activity;
 use crate::state::disk_state::DiskState;
 use crate::state::lease::Promise;
 
-/// The fields that keep this node from helping to make a second master. The roles own two more: a
-/// candidate its tally of votes, and a master its lease.
+/// The fields that keep this node from helping to make a second master, in any role. What lasts
+/// only for one term belongs to the roles: see `Candidate`, `LeaseRenewal` and `Replication`.
 #[derive(Clone, Hash, Debug)]
 pub(crate) struct SafetyState {
     /// The term, the vote, the members and the length of the longest promise, and how much of this
