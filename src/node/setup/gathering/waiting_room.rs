@@ -143,7 +143,6 @@ impl Drop for WaitingRoom {
     }
 }
 
-/// `contrib/install` and the scripts for OpenRC and runit recognize this sentence.
 fn status(roll: &Roll, reason: &str) -> String {
     format!("{} is waiting for its cluster: {reason}", roll.node)
 }
@@ -161,7 +160,8 @@ impl WaitingNode {
             service_manager.gathering(&lock(&self.status).clone());
             match self.control.accept() {
                 Ok(Some(mut stream)) => {
-                    let message = lock(&self.status).clone();
+                    // The scripts for OpenRC and runit recognize the marker.
+                    let message = format!("{} (state=waiting)", lock(&self.status));
                     // The write fails only if the client has stopped waiting for an answer.
                     control_frame::write(&mut stream, &Response::Gathering { message }).ok();
                 }

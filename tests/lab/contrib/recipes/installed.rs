@@ -71,6 +71,42 @@ fn a_node_under_systemd_is_upgraded_and_rolled_back_after_a_broken_release() {
 }
 
 #[test]
+fn a_node_that_waits_for_its_peers_is_upgraded_and_counts_as_up_unless_it_is_frozen() {
+    for (init, check) in
+        [("runit", "/etc/sv/quorate/check"), ("openrc", "rc-service quorate healthcheck")]
+    {
+        let Some(host) = Host::with(init) else { continue };
+        host.install("").printed();
+        let variables = "QUORATE_NAME=a\nQUORATE_PEERS=a=127.0.0.1,b=127.0.0.2\n\
+                         QUORATE_SECRET=0f1e2d3c4b5a69788796a5b4c3d2e1f0\n";
+        host.machine.write("etc/quorate/environment", variables);
+        host.machine.must("chmod 600 /etc/quorate/environment");
+        host.enable();
+        eventually("the waiting node passes its check", || host.machine.run(check).code == 0);
+        host.ask("status").refused(75, &["state=waiting"]);
+
+        host.simulate_new_release();
+        let printed = host.install("").printed();
+        assert!(printed.contains("the daemon is running again"), "{printed}");
+
+        host.machine.must("pkill -STOP -f ^/usr/local/bin/quorate.serve");
+        assert_ne!(host.machine.run(check).code, 0, "{init}");
+    }
+}
+
+#[test]
+fn a_member_that_does_not_answer_is_not_restarted_for_an_upgrade() {
+    let Some(host) = Host::with("runit") else { return };
+    host.install("").printed();
+    host.create_cluster();
+    host.start();
+
+    host.machine.must(&format!("kill -STOP {}", host.daemon_pid()));
+    host.simulate_new_release();
+    host.install("--wait 1").refused(75, &["its status is unknown", "Nothing was changed"]);
+}
+
+#[test]
 fn the_master_steps_down_when_a_needed_voter_stops_but_not_when_it_restarts() {
     for host in INITS.into_iter().filter_map(Host::with) {
         host.install("").printed();

@@ -111,6 +111,12 @@ impl Host {
 
     /// Enables and starts alpha's installed service, and waits until its daemon responds.
     pub(super) fn start(&self) {
+        self.enable();
+        eventually("the daemon responds", || self.ask("status").code == 0);
+    }
+
+    /// Like `start`, but does not wait.
+    pub(super) fn enable(&self) {
         match self.init {
             "runit" => self.machine.attend("quorate"),
             "openrc" => {
@@ -119,7 +125,6 @@ impl Host {
             }
             _ => drop(self.machine.must("systemctl enable --now quorate")),
         }
-        eventually("the daemon responds", || self.ask("status").code == 0);
     }
 
     /// Starts a service that depends on quorate, and one that depends on that service.
