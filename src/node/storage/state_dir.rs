@@ -5,9 +5,11 @@
 use std::fs::{DirBuilder, File};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_config::settings::paths::SYSTEM_STATE_DIR;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::poll::Deadline;
@@ -309,6 +311,14 @@ fn cannot_open_directory(path: &Path, errno: Errno) -> Failure {
 fn make_private(path: &Path, handle: &OwnedFd, owner: u32, mode: u32) -> Result<(), Failure> {
     check_owner(path, owner)?;
     if mode & WRITABLE_BY_OTHERS != 0 {
+        let is_claimed = claim_new_volume(path, handle, owner, mode).map_err(|error| {
+            let what = format!("cannot make {} private", path.display());
+            Failure::of_system(Exit::InputOutput, &what, &error)
+        })?;
+        if is_claimed {
+            return Ok(());
+        }
+
         let message = format!(
             "{} can be written by others (mode {:04o}): check what is in it, then `chmod 700` it",
             path.display(),
@@ -322,6 +332,36 @@ fn make_private(path: &Path, handle: &OwnedFd, owner: u32, mode: u32) -> Result<
             .map_err(|errno| system_failure("cannot make private", path, errno))?;
     }
     Ok(())
+}
+
+/// Makes the directory private if it is a new volume of the container image, and everything in it
+/// belongs to `owner`. Returns whether it has done so.
+///
+/// The image gives its volume the mode 1777, so that it can run as any user. The sticky bit keeps
+/// other users from replacing the owner's files. No other path qualifies, because a directory such
+/// as /tmp must stay open.
+fn claim_new_volume(path: &Path, handle: &OwnedFd, owner: u32, mode: u32) -> io::Result<bool> {
+    let mode = Mode::from_raw_mode(mode);
+    if path != Path::new(SYSTEM_STATE_DIR) || !mode.contains(Mode::SVTX) {
+        return Ok(false);
+    }
+
+    // Close the directory first, so that no entry can appear after the inspection.
+    rustix::fs::fchmod(handle, Mode::RWXU)?;
+    let verdict = has_only_entries_of(path, owner);
+    if !matches!(verdict, Ok(true)) {
+        rustix::fs::fchmod(handle, mode)?;
+    }
+    verdict
+}
+
+fn has_only_entries_of(directory: &Path, owner: u32) -> io::Result<bool> {
+    for entry in directory.read_dir()? {
+        if entry?.metadata()?.uid() != owner {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Takes the directory's lock and writes this process's id into the lock file. The lock is held

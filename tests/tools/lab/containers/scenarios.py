@@ -114,6 +114,11 @@ def other_users(deployment: Compose) -> None:
     host.do(f"{page.quoted('chown -R')} $(docker volume inspect -f {{{{.Mountpoint}}}} single)")
     serve("localhost/worker", "1000:1000", "/tmp")
 
+    # Root may also keep the state at the top of a new volume.
+    host.do("docker volume rm --force single")
+    for _ in range(2):
+        serve("-e QUORATE_DIR=/var/lib/quorate localhost/quorate", "0", "/run")
+
 
 def lost_host(deployment: ThreeHosts) -> None:
     deployment.site.reboot(deployment.hosts[deployment.await_whole().name])
