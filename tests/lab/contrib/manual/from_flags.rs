@@ -32,8 +32,3 @@ fn the_commands_of_from_flags_work() {
     assert_eq!(output.matches("3 voters connected").count(), 2, "{output}");
     assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 0);
 }
-
-#[test]
-fn the_readme_shows_the_first_commands_of_from_flags() {
-    assert!(pages::page("README.md").text.contains(&shell_blocks()[0]));
-}

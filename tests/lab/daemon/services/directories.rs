@@ -55,15 +55,46 @@ fn play(place: &TempDir, script: &str) -> Option<String> {
     Some(run(&prefix, ["sh", "-ec", &script]).printed())
 }
 
+fn first_shell_block(path: &str) -> String {
+    let page = pages::page(path).text;
+    let block = pages::pieces(&page).into_iter().find_map(|piece| {
+        if let Piece::Block(_, "sh", lines) = piece { Some(lines.join("\n")) } else { None }
+    });
+    block.unwrap()
+}
+
+#[test]
+fn the_commands_of_the_readme_start_a_worker_move_it_and_stop_others_nodes() {
+    let Some(place) = place() else { return };
+    let page = pages::page("README.md").text;
+    let kills: Vec<_> = page.split('`').filter(|it| it.starts_with("kill ")).collect();
+    let [stop_master, stop_others] = kills[..] else { panic!("{kills:?}") };
+    fs::write(place.path().join("block"), first_shell_block("README.md")).unwrap();
+
+    let script = format!(
+        r#"
+        install -d -m 775 -o anna -g anna 'my clone'; cd 'my clone'
+        mkdir -p target/debug; mv ../quorate target/debug
+        as anna sh -e ../block > output
+        await grep 'working on a' output
+
+        {stop_master}
+        await grep 'working on b' output
+        {stop_others}
+        await sh -c '! pgrep -u anna'
+        grep working output | uniq
+    "#
+    );
+    let Some(output) = play(&place, &script) else { return };
+    assert_eq!(output, "working on a\nworking on b\n");
+}
+
 /// R303
 #[test]
 fn the_first_commands_of_the_guide_work_for_a_user_with_a_private_group_beside_a_service_file() {
     let Some(place) = place() else { return };
-    let page = pages::page("contrib/doc/leader-election.md").text;
-    let block = pages::pieces(&page).into_iter().find_map(|piece| {
-        if let Piece::Block(_, "sh", lines) = piece { Some(lines.join("\n")) } else { None }
-    });
-    fs::write(place.path().join("block"), block.unwrap()).unwrap();
+    let block = first_shell_block("contrib/doc/leader-election.md");
+    fs::write(place.path().join("block"), block).unwrap();
 
     let script = r#"
         install -d -m 775 -o anna -g anna project; cd project; who=anna home=a
@@ -186,4 +217,25 @@ fn a_volume_that_the_user_cannot_use_is_refused_with_the_cause() {
     assert!(output.contains("on a volume that its user can write"), "{output}");
     assert_eq!(output.matches("belongs to user 0, and this is user 4711").count(), 2, "{output}");
     assert_eq!(output.matches("exit code 77").count(), 3, "{output}");
+}
+
+#[test]
+fn a_new_volume_of_the_image_becomes_the_state_directory_but_no_other_open_directory_does() {
+    let Some(place) = place() else { return };
+    let script = r#"
+        mount -t tmpfs -o mode=755 none /var/lib; volume=/var/lib/quorate
+        export QUORATE_CONFIG=$volume/node.yaml QUORATE_SOCKET=$PWD/socket
+        q() { quorate "$@"; }
+        refuses() { serve --state-dir $1 2>&1 | grep -q 'can be written by others'; stat -c %a $1; }
+
+        mkdir -m 777 $volume; refuses $volume
+        chmod 1777 $volume; as eve touch $volume/planted; refuses $volume
+        mkdir -m 1777 /var/lib/other; refuses /var/lib/other
+
+        rm -r $volume; mkdir -m 1777 $volume
+        serve --state-dir $volume & await q is-master
+        kill $(cat $volume/lock); wait; stat -c %a $volume
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert_eq!(output, "777\n1777\n1777\n700\n");
 }
