@@ -116,7 +116,7 @@ fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Fail
              reach a node on another machine, see remote.md",
         );
         let advice = "\nIf the daemon was started with variables or flags, its log says why it \
-                      failed: {log}";
+                      has not set up the node: {log}";
         failure.message += &guesses::fill_in(advice, "", init_service::daemon_init());
     }
     failure
