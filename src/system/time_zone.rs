@@ -25,6 +25,11 @@ pub fn named(name: &str) -> Option<TimeZone> {
 /// 2023c-8 (see its NEWS.Debian). The package still ships `tzdata.zi`, the source of the whole
 /// database, in which each former name is a link to the current one.
 pub(crate) fn named_in(directory: &str, name: &str) -> Option<TimeZone> {
+    // The name may come from an imported file, and must not select a device or a pipe.
+    if name.contains("..") {
+        return None;
+    }
+
     let read =
         |name: &str| TimeZone::from_tz_data(&fs::read(format!("{directory}/{name}")).ok()?).ok();
     if let Some(zone) = read(name) {

@@ -38,6 +38,14 @@ fn a_name_without_a_file_follows_its_links_and_a_name_with_a_file_does_not() {
 }
 
 #[test]
+fn a_name_cannot_lead_out_of_the_database() {
+    let parent = TempDir::new().unwrap();
+    let database = TempDir::new_in(&parent).unwrap();
+    write_zone(&parent, "Outside", 3600);
+    assert_eq!(offset_of(&database, "../Outside"), None);
+}
+
+#[test]
 fn a_partial_name_a_dangling_link_and_a_cycle_of_links_are_no_zones() {
     let database = TempDir::new().unwrap();
     write_zone(&database, "Current", 3600);
