@@ -19,7 +19,7 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 /// Why a command has failed, with the message. The error replies are those of `processCommand` in
 /// server.c.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum RedisError {
+pub enum RedisError {
     /// No connection was established. The kernel accepts one even while the server is busy.
     NotListening(String),
     /// The server rejects this client. It may well serve others.
@@ -153,7 +153,7 @@ fn exchange(
 }
 
 /// Reads a whole reply, and returns its first value that is not an array. Nil is an empty text.
-pub(crate) fn read_reply(source: &mut impl BufRead) -> Result<String, RedisError> {
+pub fn read_reply(source: &mut impl BufRead) -> Result<String, RedisError> {
     let mut first = None;
     let mut values_left: u64 = 1;
 

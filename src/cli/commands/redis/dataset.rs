@@ -20,9 +20,9 @@ const TERM_DIGITS_MAX: usize = 18;
 const LATE_START_MAX: Duration = Duration::from_secs(120);
 
 /// One server's copy of the data.
-pub(crate) struct Dataset {
-    pub(crate) info: ServerInfo,
-    pub(crate) mark: EpochMark,
+pub struct Dataset {
+    pub info: ServerInfo,
+    pub mark: EpochMark,
 }
 
 impl Dataset {
@@ -34,7 +34,7 @@ impl Dataset {
     }
 
     /// Returns the position of `node`, which has this copy.
-    pub(crate) fn position(&self, node: &str) -> u64 {
+    pub fn position(&self, node: &str) -> u64 {
         if !self.info.has_forgotten_offset || self.mark.epoch == 0 {
             return self.progress();
         }
@@ -89,7 +89,7 @@ impl Dataset {
 
 /// The record of the last promotion, written as `EPOCH TERM NODE`. Epoch 0 means that there is none.
 #[derive(Default, PartialEq, Eq, Debug)]
-pub(crate) struct EpochMark {
+pub struct EpochMark {
     epoch: u64,
     term: u64,
     node: String,
@@ -97,7 +97,7 @@ pub(crate) struct EpochMark {
 
 impl EpochMark {
     /// Parses the value of the key. Any client can write that key, so its form is checked.
-    pub(crate) fn parse(value: &str) -> Option<Self> {
+    pub fn parse(value: &str) -> Option<Self> {
         let words: Vec<&str> = value.lines().next()?.split_ascii_whitespace().collect();
         let [epoch, term, node] = words[..] else { return None };
 
@@ -126,7 +126,7 @@ fn decimal(text: &str, digits_max: usize) -> Option<u64> {
 }
 
 /// What the recipe needs of the reply to INFO (`genRedisInfoString` in server.c).
-pub(crate) struct ServerInfo {
+pub struct ServerInfo {
     /// Differs for each start of a server.
     pub(super) run_id: String,
     pub(super) is_primary: bool,
@@ -160,7 +160,7 @@ pub(crate) struct ServerInfo {
 
 impl ServerInfo {
     /// Returns `None` if a field that every server reports is missing or malformed.
-    pub(crate) fn parse(reply: &str) -> Option<Self> {
+    pub fn parse(reply: &str) -> Option<Self> {
         let fields = Fields(reply.lines().filter_map(|line| line.split_once(':')).collect());
         let offset = fields.number("master_repl_offset")?;
         let caught_up = format!(",offset={offset},");

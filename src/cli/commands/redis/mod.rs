@@ -19,10 +19,10 @@
 
 mod recipe;
 pub(crate) mod promotion;
-pub(crate) mod dataset;
-pub(crate) mod client;
-pub(crate) mod settings;
-pub(crate) mod server_config;
+pub mod dataset;
+pub mod client;
+pub mod settings;
+pub mod server_config;
 
 use std::path::Path;
 use std::{env, io};

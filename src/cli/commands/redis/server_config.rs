@@ -14,11 +14,11 @@ const PORT_DEFAULT: u16 = 6379;
 const FILES_MAX: usize = 200;
 
 #[derive(Default)]
-pub(crate) struct ServerConfig {
+pub struct ServerConfig {
     /// The port of all servers.
-    pub(crate) port: u16,
+    pub port: u16,
     /// The value of `requirepass`, or nothing.
-    pub(crate) password: Vec<u8>,
+    pub password: Vec<u8>,
     /// Whether an ACL defines the default user, which overrides `requirepass`
     /// (`ACLLoadUsersAtStartup` in acl.c).
     pub(crate) has_acl: bool,
@@ -29,7 +29,7 @@ pub(crate) struct ServerConfig {
     pub(crate) refuses_stale_reads: bool,
     /// The place of the first line that was skipped, and the reason. This is no error, because a
     /// mistake in the file does not affect the running server, and must not cause a failover.
-    pub(crate) flaw: Option<String>,
+    pub flaw: Option<String>,
     /// The server's working directory, at which a relative `include` starts.
     directory: PathBuf,
     files_read: usize,
@@ -52,8 +52,11 @@ impl ServerConfig {
         if !fs::metadata(path)?.is_file() {
             return Ok(());
         }
+        self.read_lines(BufReader::new(File::open(path)?), path)
+    }
 
-        let mut file = BufReader::new(File::open(path)?);
+    /// Applies the directives in `file`. `path` names the file in messages.
+    pub fn read_lines(&mut self, mut file: impl BufRead, path: &Path) -> io::Result<()> {
         let mut number = 0;
         while let Some(first) = file.fill_buf()?.first() {
             number += 1;
@@ -139,7 +142,7 @@ impl ServerConfig {
 
 /// Splits a line at white space outside quotes (`sdssplitargs` in sds.c). Returns `None` if a quote
 /// is not closed. Redis also rejects a word that continues after its quotes, but Valkey does not.
-fn split_words(mut rest: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub fn split_words(mut rest: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     while !rest.is_empty() {
         let mut word = Vec::new();

@@ -130,7 +130,7 @@ fn read_variables(path: &Path) -> io::Result<Variables> {
 }
 
 /// Parses `NAME=VALUE`, unless a shell might do more with `line` than remove a pair of quotes.
-fn literal_assignment(line: &str) -> Option<(String, String)> {
+pub fn literal_assignment(line: &str) -> Option<(String, String)> {
     let (name, word) = line.split_once('=')?;
     let quoted = ['"', '\''].into_iter().find_map(|it| word.strip_prefix(it)?.strip_suffix(it));
     let value = quoted.unwrap_or(word);
