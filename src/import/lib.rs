@@ -35,7 +35,7 @@ mod blackbox;
 mod urls;
 mod table;
 mod check_types;
-mod keepalived;
+pub mod keepalived;
 mod apply;
 
 use std::ffi::OsString;
@@ -57,7 +57,7 @@ use self::apply::ApplyFlags;
 use self::conversion::Conversion;
 use self::foreign::Foreign;
 use self::notes::NOTE_BYTES_MAX;
-use self::sources::Source;
+use self::sources::{Lookup, Source};
 use self::table::UrlTable;
 use self::variables::Variables;
 
@@ -155,7 +155,7 @@ type Destination<'a> = Option<(ApplyFlags, &'a Paths)>;
 fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) -> Outcome {
     match &sources::read_all(files, console)?[..] {
         [only] if keepalived::is_recognized(&only.text) => {
-            import_services(&only.path, &only.text, to, console)
+            import_services(&only.path, &only.text, Lookup::ThisMachine, to, console)
         }
         // The file already has checks and contacts in quorate's own format.
         [only] if fragment::is_fragment(&only.text) => {
@@ -166,8 +166,19 @@ fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) ->
         }
         sources => {
             let names: Vec<_> = files.iter().map(|it| input::name_of(Path::new(it))).collect();
-            import_checks(&names.join(", "), sources, to, console)
+            import_checks(&names.join(", "), sources, Lookup::ThisMachine, to, console)
         }
+    }
+}
+
+/// Prints the conversion of `text`, but ignores the files, scripts and environment variables that
+/// it refers to. The fuzz targets call this with arbitrary text.
+pub fn import_text(text: &str, console: &mut Console<'_>) -> Outcome {
+    let source = Source { path: "/text".into(), text: text.to_owned() };
+    if keepalived::is_recognized(text) {
+        import_services(&source.path, text, Lookup::Nowhere, None, console)
+    } else {
+        import_checks("text", &[source], Lookup::Nowhere, None, console)
     }
 }
 
@@ -176,6 +187,7 @@ fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) ->
 fn import_services(
     file: &Path,
     text: &str,
+    lookup: Lookup,
     to: Destination<'_>,
     console: &mut Console<'_>,
 ) -> Outcome {
@@ -185,7 +197,7 @@ fn import_services(
 
     let mut read_included =
         |path: &Path| sources::read(path, console).map_err(|error| error.message);
-    let imported = keepalived::convert(text, file, host, &mut read_included)
+    let imported = keepalived::convert(text, file, host, lookup, &mut read_included)
         .map_err(|why| Failure::new(Exit::BadData, why))?;
 
     if to.is_none() {
@@ -206,12 +218,13 @@ fn import_services(
 fn import_checks(
     name: &str,
     sources: &[Source],
+    lookup: Lookup,
     to: Destination<'_>,
     console: &mut Console<'_>,
 ) -> Outcome {
     let bad = |why: &str| Failure::new(Exit::BadData, format!("{name}: {why}"));
     let mut conversion = Conversion::default();
-    let tool = convert(name, sources, &mut conversion, console)?;
+    let tool = convert(name, sources, lookup, &mut conversion, console)?;
     let lines = conversion.lines().map_err(|why| bad(&why))?;
     let summary = conversion.summary(tool);
 
@@ -249,6 +262,7 @@ impl<'a> SortedSources<'a> {
     fn add(
         &mut self,
         source: &'a Source,
+        lookup: Lookup,
         conversion: &mut Conversion,
         console: &mut Console<'_>,
     ) -> Result<(), String> {
@@ -268,8 +282,11 @@ impl<'a> SortedSources<'a> {
         // the expansion.
         let needs_expansion =
             tool_as_written.is_none_or(Tool::expands_variables) && text.contains('$');
-        let parsed =
-            if needs_expansion { Foreign::parse(&self.variables.expand(text)) } else { as_written };
+        let parsed = if needs_expansion {
+            Foreign::parse(&self.variables.expand(text, lookup))
+        } else {
+            as_written
+        };
         let mut file = parsed.map_err(|why| format!("not YAML or JSON: {why}"))?;
 
         let Some(tool) = Tool::of(&file) else {
@@ -284,7 +301,9 @@ impl<'a> SortedSources<'a> {
         self.tool = Some(tool);
 
         // A prometheus.yml may name further files that list its targets.
-        blackbox::read_targets(&mut file, &source.path, conversion, console);
+        if lookup == Lookup::ThisMachine {
+            blackbox::read_targets(&mut file, &source.path, conversion, console);
+        }
         self.root.children.append(&mut file.children);
         Ok(())
     }
@@ -295,12 +314,13 @@ impl<'a> SortedSources<'a> {
 fn convert(
     name: &str,
     sources: &[Source],
+    lookup: Lookup,
     conversion: &mut Conversion,
     console: &mut Console<'_>,
 ) -> Result<&'static str, Failure> {
     let mut sorted = SortedSources::default();
     for source in sources {
-        sorted.add(source, conversion, console).map_err(|why| {
+        sorted.add(source, lookup, conversion, console).map_err(|why| {
             Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(&source.path)))
         })?;
     }

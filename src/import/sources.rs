@@ -15,6 +15,13 @@ use super::{kuma, sqlite};
 /// a few kilobytes for each monitor.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
+/// Where an import looks for the files, scripts and environment variables that a source refers to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookup {
+    ThisMachine,
+    Nowhere,
+}
+
 pub(super) struct Source {
     pub(super) path: PathBuf,
     pub(super) text: String,

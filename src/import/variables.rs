@@ -15,6 +15,7 @@ use quorate_config::settings::yaml_edit::YamlValue;
 use super::conversion::Drafted;
 use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
+use super::sources::Lookup;
 
 /// `OPEN` and `CLOSE` enclose the name of an unset variable to form its placeholder. Both are
 /// Unicode private-use characters.
@@ -34,7 +35,7 @@ pub(super) struct Variables(BTreeMap<String, String>);
 impl Variables {
     /// Returns `text` with `$NAME` and `${NAME}` expanded, and records the variables that were
     /// used.
-    pub(super) fn expand(&mut self, text: &str) -> String {
+    pub(super) fn expand(&mut self, text: &str, lookup: Lookup) -> String {
         let mut expanded = String::new();
         let mut rest = text;
         // Find the last `}` once, so that the loop can tell cheaply whether a `${` is closed.
@@ -56,7 +57,8 @@ impl Variables {
             };
             let is_name =
                 name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(is_in_name);
-            let value = if is_name { std::env::var(name).ok() } else { None };
+            let may_be_set = is_name && lookup == Lookup::ThisMachine;
+            let value = if may_be_set { std::env::var(name).ok() } else { None };
             // As in the shell, `${NAME:-DEFAULT}` also yields the default if the variable is set
             // but empty.
             let value = value.filter(|it| !it.is_empty() || default.is_none());

@@ -9,7 +9,7 @@ mod election;
 mod routes;
 mod scripts;
 mod script_review;
-mod shell;
+pub mod shell;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,6 +20,7 @@ use quorate_config::settings::service::{self, Step};
 
 use self::instance::ServiceDraft;
 use self::syntax::{Directive, Parser, ReadFile};
+use crate::sources::Lookup;
 
 /// The keywords that need no conversion, because they configure only the VRRP protocol or the
 /// keepalived process.
@@ -79,9 +80,10 @@ pub(super) fn convert(
     text: &str,
     path: &Path,
     host: &str,
+    lookup: Lookup,
     read: ReadFile<'_>,
 ) -> Result<Imported, String> {
-    let (file, mut notes) = Parser::new(host, &mut |path| read(path)).parse(text, path)?;
+    let (file, mut notes) = Parser::new(host, lookup, &mut |path| read(path)).parse(text, path)?;
     let instances = instances(&file, &mut notes);
     if instances.is_empty() {
         notes.push(format!("{}: it has no vrrp_instance, so nothing moves", path.display()));
@@ -154,7 +156,9 @@ pub(super) fn convert(
     }
     notes.extend(script_security(&file));
     notes.push(alerting(&file));
-    notes.extend(script_review::warnings(&file));
+    if lookup == Lookup::ThisMachine {
+        notes.extend(script_review::warnings(&file));
+    }
 
     // Remove duplicate notes, and keep the order.
     let mut seen = BTreeSet::new();

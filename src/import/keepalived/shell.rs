@@ -33,7 +33,7 @@ fn pattern(text: &str) -> Regex {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Language {
+pub enum Language {
     Shell,
     Other,
 }
@@ -54,7 +54,7 @@ impl Language {
 }
 
 /// What a simple command runs.
-pub(super) enum Callee<'a> {
+pub enum Callee<'a> {
     /// A program that is executed directly.
     Program(&'a str),
     /// A file that is sourced, or passed to an interpreter.
@@ -64,14 +64,14 @@ pub(super) enum Callee<'a> {
 }
 
 /// A single command without pipes or control operators, split into words.
-pub(super) struct SimpleCommand {
-    pub(super) words: Vec<String>,
+pub struct SimpleCommand {
+    pub words: Vec<String>,
 }
 
 impl SimpleCommand {
     /// Returns the program and its arguments, without the assignments, redirections and prefixes
     /// such as `sudo` that precede them.
-    pub(super) fn argv(&self) -> &[String] {
+    pub fn argv(&self) -> &[String] {
         let mut previous = "";
         for (index, word) in self.words.iter().enumerate() {
             // A word is an operand, and not the program, if it follows a redirection (`> FILE`) or
@@ -96,7 +96,7 @@ impl SimpleCommand {
     }
 
     /// Returns what the command runs. Returns `None` if that is neither a file nor shell code.
-    pub(super) fn callee(&self) -> Option<Callee<'_>> {
+    pub fn callee(&self) -> Option<Callee<'_>> {
         let (program, arguments) = self.argv().split_first()?;
         let Some(language) = Language::of_interpreter(program) else {
             return Some(Callee::Program(program));
@@ -123,12 +123,12 @@ impl SimpleCommand {
 
 /// The variables that a script has set to literal values.
 #[derive(Default)]
-pub(super) struct ShellVariables(BTreeMap<String, String>);
+pub struct ShellVariables(BTreeMap<String, String>);
 
 impl ShellVariables {
     /// Splits `line` into simple commands, and expands the variables whose values are known.
     /// Assignments are remembered for later lines. `folder` is the directory of the script.
-    pub(super) fn commands(&mut self, line: &str, folder: &Path) -> Vec<SimpleCommand> {
+    pub fn commands(&mut self, line: &str, folder: &Path) -> Vec<SimpleCommand> {
         let line = OWN_FOLDER.replace_all(line, |_: &Captures<'_>| folder.display().to_string());
         let mut commands = Vec::new();
         for text in split(&line) {

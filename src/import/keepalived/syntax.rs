@@ -11,6 +11,8 @@ use std::path::Path;
 
 pub(super) use quorate_config::settings::split_words as words;
 
+use crate::sources::Lookup;
+
 /// The maximum nesting depth of includes, of parameters that refer to other parameters, and of
 /// blocks.
 const DEPTH_MAX: usize = 16;
@@ -103,6 +105,7 @@ pub(super) type ReadFile<'a> = &'a mut dyn FnMut(&Path) -> Result<String, String
 pub(super) struct Parser<'a> {
     /// This machine's name. A conditional line `@NAME` applies only if `NAME` equals it.
     host: &'a str,
+    lookup: Lookup,
     read: ReadFile<'a>,
     /// The values of the `$NAME=VALUE` definitions so far, by name.
     parameters: BTreeMap<String, String>,
@@ -114,10 +117,10 @@ pub(super) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(host: &'a str, read: ReadFile<'a>) -> Self {
+    pub(super) fn new(host: &'a str, lookup: Lookup, read: ReadFile<'a>) -> Self {
         let parameters = BTreeMap::from([("_INSTANCE".to_owned(), host.to_owned())]);
         let open = vec![Directive::default()];
-        Self { host, read, parameters, open, bytes: 0, notes: Vec::new() }
+        Self { host, lookup, read, parameters, open, bytes: 0, notes: Vec::new() }
     }
 
     /// Parses `text`, the content of the file at `path`. Returns the whole file as one block, and
@@ -207,6 +210,9 @@ impl<'a> Parser<'a> {
         let failed = |why: &dyn std::fmt::Display| format!("{place}: include {pattern}: {why}");
         if pattern.contains('{') {
             return Err(failed(&"braces are not supported: give each pattern its own line"));
+        }
+        if self.lookup == Lookup::Nowhere {
+            return Ok(());
         }
 
         let folder = from.parent().unwrap_or(from).to_string_lossy();
