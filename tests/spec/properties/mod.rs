@@ -1,7 +1,7 @@
 //! Properties that the parsers must have for any input. The unit tests and the fuzzers share them.
 //!
 //! Each submodule defines a `Target`. Its `check` function passes bytes to a parser, and panics if
-//! a property is violated. `check` opens no files and no sockets.
+//! a property is violated. `check` opens no sockets, and follows no path in its input.
 //!
 //! Two drivers generate inputs from a target's `seeds` and `words`:
 //! - `cargo test` applies mutations with a fixed random seed (see the module `search`).
@@ -17,16 +17,21 @@ mod answers;
 mod cluster_yaml;
 mod command_line;
 mod control;
+mod env_file;
 mod frames;
 mod yaml_styles;
 mod hello;
 mod http;
+mod import;
 mod join;
 mod member;
 mod messages;
 mod node_yaml;
 mod yaml_edit;
 mod record;
+mod redis_conf;
+mod resp;
+mod roll_call;
 mod token;
 mod words;
 
@@ -47,8 +52,8 @@ pub(crate) struct Target {
     pub(crate) words: &'static [&'static str],
 }
 
-/// All fuzz targets. They cover every parser of external input.
-pub(crate) const TARGETS: [Target; 15] = [
+/// All fuzz targets.
+pub(crate) const TARGETS: [Target; 23] = [
     answers::TARGET,
     frames::TARGET,
     hello::TARGET,
@@ -64,6 +69,14 @@ pub(crate) const TARGETS: [Target; 15] = [
     words::TARGET,
     command_line::TARGET,
     member::TARGET,
+    roll_call::TARGET,
+    resp::TARGET,
+    redis_conf::TARGET,
+    env_file::TARGET,
+    import::keepalived::TARGET,
+    import::monitors::GATUS,
+    import::monitors::KUMA,
+    import::monitors::OTHERS,
 ];
 
 /// Fragments of JSON that the fuzzer inserts into its inputs.

@@ -102,6 +102,46 @@ fn no_messages_from_members_make_a_node_crash_or_roll_back_its_state() {
 }
 
 #[test]
+fn any_roll_call_or_list_of_peers_survives_a_round_trip_or_is_rejected() {
+    search("roll_call");
+}
+
+#[test]
+fn any_reply_of_redis_is_read_completely_or_rejected() {
+    search("resp");
+}
+
+#[test]
+fn any_line_of_redis_conf_is_applied_or_reported_by_its_number() {
+    search("redis_conf");
+}
+
+#[test]
+fn any_file_of_variables_gives_variables_that_are_safe_to_export() {
+    search("env_file");
+}
+
+#[test]
+fn any_keepalived_conf_gives_valid_services_or_is_rejected() {
+    search("keepalived");
+}
+
+#[test]
+fn any_file_of_gatus_gives_valid_checks_or_is_rejected() {
+    search("gatus");
+}
+
+#[test]
+fn any_data_of_uptime_kuma_gives_valid_checks_or_is_rejected() {
+    search("kuma");
+}
+
+#[test]
+fn any_other_imported_file_gives_valid_checks_or_is_rejected() {
+    search("other_imports");
+}
+
+#[test]
 fn every_target_has_a_test_and_every_folder_of_saved_inputs_has_a_target() {
     let source = include_str!("search.rs");
     for Target { name, .. } in TARGETS {
