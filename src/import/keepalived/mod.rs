@@ -296,9 +296,11 @@ fn unconverted_lines(file: &Directive) -> Vec<String> {
 }
 
 /// Converts a number of seconds, which may have a fraction, into quorate's notation for durations.
-/// It is rounded to milliseconds. Returns `None` for zero, and for text that is not a number.
+/// It is rounded to milliseconds, and limited to the longest duration that a setting may have.
+/// Returns `None` for zero, and for text that is not a number.
 fn duration(seconds: &str) -> Option<String> {
     let span = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
+    let span = span.min(settings::duration::LONGEST);
     // `as_millis` truncates, so add half a millisecond to round.
     let millis = u64::try_from((span + Duration::from_micros(500)).as_millis()).ok()?;
     (millis > 0).then(|| settings::duration::show(Duration::from_millis(millis)))

@@ -193,6 +193,11 @@ fn includes_parameters_and_conditions_are_followed() {
 }
 
 #[test]
+fn a_huge_preempt_delay_becomes_the_longest_valid_failback() {
+    assert_imported(&import(&instance("preempt_delay 99999999")), &["failback: 8784h"], &[]);
+}
+
+#[test]
 fn every_unconverted_line_is_reported_with_its_line_number() {
     let text = instance("use_vmac\nnew_keyword 1\ntrack_script { a }\nvirtual_routes {\nx\n}")
         + "virtual_server 192.0.2.10 80 {\nlb_algo rr\n}\nglobal_defs {\nsmtp_server a\n}";
