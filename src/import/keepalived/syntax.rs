@@ -219,13 +219,11 @@ impl<'a> Parser<'a> {
         // Only `pattern` is a glob. Special characters in the name of the directory must match
         // literally.
         let full = Path::new(&glob::Pattern::escape(&folder)).join(pattern);
-        let options = glob::MatchOptions {
-            case_sensitive: true,
-            require_literal_leading_dot: true,
-            ..glob::MatchOptions::default()
-        };
-        let paths = glob::glob_with(&full.to_string_lossy(), options).map_err(|it| failed(&it))?;
-        let paths = paths.collect::<Result<Vec<_>, _>>().map_err(|error| failed(&error))?;
+        let paths = glob::glob(&full.to_string_lossy()).map_err(|it| failed(&it))?;
+        let mut paths = paths.collect::<Result<Vec<_>, _>>().map_err(|error| failed(&error))?;
+        // A wildcard does not match a leading dot. `glob_with` has an option for that, but then
+        // panics at a name that is not UTF-8.
+        paths.retain(|path| hidden_components(path) <= hidden_components(&full));
 
         if paths.is_empty() {
             self.notes.push(failed(&"no file matches on this machine, so none is converted"));
@@ -315,6 +313,11 @@ impl<'a> Parser<'a> {
             outer.block.push(closed);
         }
     }
+}
+
+/// Counts the names in `path` that begin with a dot, except `.` itself.
+fn hidden_components(path: &Path) -> usize {
+    path.iter().filter(|name| matches!(name.as_encoded_bytes(), [b'.', _, ..])).count()
 }
 
 /// Whether `keyword` is `include`, or a variant such as `includer`. The extra letter only selects

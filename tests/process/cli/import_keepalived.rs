@@ -3,12 +3,15 @@
 //!
 //! The command prints the converted configuration to stdout, and notes and warnings to stderr.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
 
 use quorate_config::settings::service;
 
 use crate::support::command::{Outcome, QUORATE, make_executable, run};
 use crate::support::generated::assert_snapshot;
+use crate::support::importing::{directory_with, import_in};
 
 /// Writes `files` (name and content) into a temporary directory, and imports the first of them.
 fn import_files(files: &[(&str, &[u8])]) -> Outcome {
@@ -190,6 +193,18 @@ fn includes_parameters_and_conditions_are_followed() {
 
     let notes = ["keepalived.conf:2: skipped", "keepalived.conf:4: include none"];
     assert_imported(&import_files(&files), &["192.0.2.10 dev", "failback: 5m"], &notes);
+}
+
+#[test]
+fn an_include_skips_hidden_files_and_tolerates_a_name_that_is_not_utf8() {
+    let directory = directory_with(&[
+        ("main", "include *.conf"),
+        ("a.conf", &instance("")),
+        (".hidden.conf", "~SEQ(N, 3) x"),
+    ]);
+    fs::write(directory.path().join(OsStr::from_bytes(b"caf\xe9.txt")), "").unwrap();
+
+    assert_imported(&import_in(directory.path(), &[], &["main"]), &["192.0.2.10 dev"], &[]);
 }
 
 #[test]
