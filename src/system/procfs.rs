@@ -92,6 +92,11 @@ impl Process {
         matches!(self.state, b'Z' | b'X') && self.threads <= 1
     }
 
+    /// Returns whether the process is using a processor, or waiting for one.
+    pub fn is_running(&self) -> bool {
+        self.state == b'R'
+    }
+
     /// Returns whether the process was stopped by a signal or a debugger.
     pub fn is_stopped(&self) -> bool {
         matches!(self.state, b'T' | b't')
@@ -364,4 +369,14 @@ fn own_pid() -> i32 {
 /// with ENOENT, and reading an already open file fails with ESRCH.
 fn is_gone(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::NOENT | Errno::SRCH))
+}
+
+/// Returns whether the process with this pid and start time is alive. A process that cannot be read
+/// counts as alive.
+pub fn is_alive(id: (i32, u64)) -> bool {
+    let (pid, _) = id;
+    match Process::read(pid) {
+        Ok(found) => found.is_some_and(|process| process.id() == id && !process.is_dead()),
+        Err(_) => true,
+    }
 }

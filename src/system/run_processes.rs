@@ -45,6 +45,12 @@ impl RunProcesses {
         Self { seen: seen.iter().copied().filter(|(pid, _)| is_reserved(*pid)).collect() }
     }
 
+    /// Returns the process groups that the saved processes `seen` may have created. Unlike with
+    /// `restored`, a group that has lost its leader may be an unrelated one with a reused id.
+    pub fn possible_groups(seen: &[(i32, u64)]) -> Vec<Pid> {
+        Self { seen: seen.iter().copied().collect() }.groups().collect()
+    }
+
     /// Records `living`, the current descendants of the run's supervisors.
     ///
     /// Also forgets each recorded id that is free again, because the kernel may give it to an

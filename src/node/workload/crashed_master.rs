@@ -97,7 +97,7 @@ impl CrashedMaster {
     /// and then the programs. In the opposite order, a supervisor could start a program just after
     /// the search for programs had found none.
     fn obstacle(&self, record: &RunRecord, objections: &Objections) -> Option<String> {
-        if is_alive(self.recorded.daemon) {
+        if procfs::is_alive(self.recorded.daemon) {
             return Some("the previous daemon is still running".to_owned());
         }
 
@@ -110,7 +110,7 @@ impl CrashedMaster {
                 // The client has already reconnected to this daemon. Clients reconnect only after
                 // they have stopped their program, so the old program is gone.
                 Some(client) if record.has_client(client) => {}
-                Some(client) if is_alive(client) => {
+                Some(client) if procfs::is_alive(client) => {
                     return Some(format!(
                         "`quorate run` (process {}) has not stopped its program yet",
                         client.0
@@ -143,16 +143,6 @@ impl CrashedMaster {
             Ok(file) => flock(file, FlockOperation::NonBlockingLockExclusive).is_err(),
             Err(error) => error.kind() != ErrorKind::NotFound,
         }
-    }
-}
-
-/// Returns whether the process with this pid and start time is alive. A process that cannot be read
-/// counts as alive.
-fn is_alive(id: (i32, u64)) -> bool {
-    let (pid, _) = id;
-    match Process::read(pid) {
-        Ok(found) => found.is_some_and(|process| process.id() == id && !process.is_dead()),
-        Err(_) => true,
     }
 }
 

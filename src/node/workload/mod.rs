@@ -11,6 +11,7 @@ pub mod leftovers;
 pub(crate) mod master_session;
 pub mod reaper;
 mod process_search;
+mod paused_groups;
 pub(crate) mod run_record;
 pub(crate) mod survivors;
 pub(crate) mod usual_programs;

@@ -27,6 +27,7 @@ use quorate_system::pidfd::PidFd;
 use quorate_system::procfs::{self, Process, Snapshot};
 use quorate_system::run_processes::{RunProcesses, supervisors_of};
 
+use crate::workload::paused_groups::PausedGroups;
 use crate::workload::run_record::RecordedRun;
 
 /// The interval between checks while processes are alive.
@@ -121,6 +122,7 @@ impl ProcessSearch {
     /// supervisor. Killing a whole group also ends a program that forks and exits too fast to be
     /// found in /proc.
     pub(super) fn find(&mut self) -> io::Result<Found> {
+        let paused = PausedGroups::of(&self.unverified)?;
         let snapshot = self.snapshot()?;
         let marks = self.scan.read_all(&snapshot);
         let mut found = Found { unread: marks.unread.clone(), ..Found::default() };
@@ -129,6 +131,7 @@ impl ProcessSearch {
             run.find(&snapshot, &mut found);
         }
         find_marked(&snapshot, &marks, &mut found);
+        paused.kill_marked(&snapshot, &marks);
 
         // The descendants of orphaned processes are orphaned too.
         let roots: Vec<i32> = found.orphaned.iter().map(|process| process.pid).collect();

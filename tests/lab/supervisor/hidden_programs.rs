@@ -8,9 +8,10 @@ use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
 use quorate_system::cgroup::{Cgroup, Own, place_in};
+use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::without_cgroups::{kill_both, start, uncontained};
+use super::without_cgroups::{kill_all, kill_both, start, uncontained};
 use crate::lab::support::extensions::freeze_run;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
@@ -54,6 +55,63 @@ fn children_record(node: &Node) -> PathBuf {
     format!("{}.processes", node.socket().display()).into()
 }
 
+fn await_recorded(node: &Node, pid: i32) {
+    eventually("the daemon has recorded the PID", || {
+        // A record lists each process as `[PID,START_TIME]`.
+        let lists_pid =
+            |path| fs::read_to_string(path).is_ok_and(|text| text.contains(&format!("[{pid},")));
+        (lists_pid(record(node)) || lists_pid(children_record(node))).then_some(())
+    });
+}
+
+/// Kills all processes of quorate on a single node, and restarts the daemon when the program's
+/// process group has no recorded process left. The group then runs `script` under the command
+/// `launcher`. The script gets the shared log as `$1`, has to append to it, and holds a lock on it.
+fn restart_beside_unrecorded(launcher: &str, script: &str) -> Option<RunCluster> {
+    let prefix = uncontained()?;
+    let mut stage = RunCluster::of(1);
+    let shared = stage.shared().display().to_string();
+    let program = format!(
+        "exec 9>> $0; flock 9
+        (while [ -e $0.pid ] || [ ! -e $0.sh ]; do [ -e $0 ] || exit; sleep 0.05; done
+        {launcher} sh $0.sh $0 &) &
+        echo $! > $0.pid; echo 1 >> $0; wait"
+    );
+    let client = start(&stage, &prefix, "alpha", &[], &["sh", "-c", &program, &shared]);
+    let last_recorded = await_writer(&stage);
+    await_recorded(&stage.cluster.nodes[0], last_recorded);
+    kill_all(&mut stage, &client);
+
+    fs::write(format!("{shared}.sh"), script).unwrap();
+    fs::remove_file(format!("{shared}.pid")).unwrap();
+    eventually("the script has replaced the recorded processes", || {
+        (stage.terms().len() > 1 && !lives(last_recorded)).then_some(())
+    });
+
+    stage.cluster.node("alpha").start();
+    stage.cluster.await_settled();
+    Some(stage)
+}
+
+/// F99
+#[test]
+fn a_restarted_daemon_kills_a_program_whose_processes_exit_before_they_can_be_read() {
+    let Some(stage) = restart_beside_unrecorded("", "echo 1 >> $1; sh $0 $1 &") else { return };
+
+    let log = fs::File::open(stage.shared()).unwrap();
+    flock(log, FlockOperation::NonBlockingLockExclusive).expect("the program is dead");
+}
+
+/// Such a group looks like an unrelated one to which the kernel has given a recorded id.
+#[test]
+fn a_restarted_daemon_lets_a_group_continue_that_has_no_recorded_process_and_no_variables() {
+    let script = "while echo 1 >> $1; do sleep 0.02; done";
+    let Some(stage) = restart_beside_unrecorded("env -i", script) else { return };
+
+    let lines = stage.terms().len();
+    eventually("the group continues", || (stage.terms().len() > lines).then_some(()));
+}
+
 /// F99: the restarted daemon finds the process by the PID that the previous daemon recorded. This
 /// works even if the process's environment was never readable.
 #[test]
@@ -63,12 +121,7 @@ fn a_restarted_daemon_kills_the_recorded_processes_before_it_joins_elections() {
     let client = start(&stage, &prefix, "alpha", &[], &["sh", "-c", HIDE, &writer_script(&stage)]);
     let pid = await_writer(&stage);
     let file = record(&stage.cluster.nodes[0]);
-    eventually("the daemon has recorded the PID", || {
-        // A record lists each process as `[PID,START_TIME]`.
-        let lists_pid =
-            |path| fs::read_to_string(path).is_ok_and(|text| text.contains(&format!("[{pid},")));
-        (lists_pid(&file) || lists_pid(&children_record(&stage.cluster.nodes[0]))).then_some(())
-    });
+    await_recorded(&stage.cluster.nodes[0], pid);
 
     // Stop the daemon first, so that it cannot react to the death of the client and the supervisor.
     stage.cluster.node("alpha").signal(Signal::STOP);
