@@ -96,6 +96,9 @@ fn restart_beside_unrecorded(launcher: &str, script: &str) -> Option<RunCluster>
 /// F99
 #[test]
 fn a_restarted_daemon_kills_a_program_whose_processes_exit_before_they_can_be_read() {
+    // With these processes, a scan of /proc takes far longer than one process of the program lives.
+    let idle = || Running::start(&[], ["sleep", "600"], tempfile::tempfile().unwrap());
+    let _bystanders: Vec<Running> = std::iter::repeat_with(idle).take(300).collect();
     let Some(stage) = restart_beside_unrecorded("", "echo 1 >> $1; sh $0 $1 &") else { return };
 
     let log = fs::File::open(stage.shared()).unwrap();
