@@ -11,7 +11,9 @@ use std::path::Path;
 use quorate_config::settings::cluster::parse_agreed;
 use quorate_config::settings::names;
 use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::findings::Finding;
 use quorate_config::wire::services::ServiceProblem;
 use quorate_node::setup::init::own_address;
 use quorate_protocol::status::CurrentRole;
@@ -113,8 +115,32 @@ pub(super) fn start(
     }
     console.note("the daemon is running, and will start at boot");
 
-    let report = await_status(paths, SETTLES_WITHIN, &is_settled).map_err(unfinished)?;
+    let report = await_role(paths, console).map_err(unfinished)?;
     print_outcome(paths, &report, console)
+}
+
+/// Waits until the node has its role, and returns its status. If the master delays the promotion
+/// until an earlier lease has ended (R304), says so, and does not count that time.
+fn await_role(paths: &Paths, console: &mut Console<'_>) -> Result<StatusReport, String> {
+    let is_settled_or_delayed = |it: &StatusReport| is_settled(it) || lease_notice(it).is_some();
+    let mut has_explained = false;
+    loop {
+        let report = await_status(paths, SETTLES_WITHIN, &is_settled_or_delayed)?;
+        if is_settled(&report) {
+            return Ok(report);
+        }
+
+        if !has_explained && let Some(notice) = lease_notice(&report) {
+            console.note(&notice.message);
+            has_explained = true;
+        }
+        pause(POLL_EVERY);
+    }
+}
+
+/// Returns the master's notice that new nodes get no vote until an earlier lease has ended.
+fn lease_notice(report: &StatusReport) -> Option<&Finding> {
+    report.findings.iter().find(|finding| finding.is_about(Code::NodeJoining, "lease"))
 }
 
 /// Polls the daemon until its status satisfies `is_wanted`, and returns that status. If `limit`

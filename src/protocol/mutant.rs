@@ -199,6 +199,9 @@ rules! {
     /// While an edit that changes the voters is uncommitted, the lease needs a majority of both the
     /// old and the new voters. Without this rule, the new voters alone suffice (R25).
     LeaseOfBothDocuments,
+    /// The voters change only when the present ones support every deadline that a supervisor was
+    /// given. Without this rule, they change at once (R304).
+    IssuedDeadlinesLast,
     /// A master begins to stop early enough to finish before its lease expires. Without this rule,
     /// it begins only when the lease expires (R31).
     StopBudget,

@@ -420,7 +420,8 @@ impl<'a> Any<'a> {
             3 => {
                 let unheard = Unheard { speaker: self.name(), listener: self.name() };
                 let unheard = self.is_so().then_some(unheard);
-                ChangeRefusal::NotCaughtUp { node: self.name(), unheard }
+                let lease_shortfall = self.is_so().then(|| self.span());
+                ChangeRefusal::NotCaughtUp { node: self.name(), unheard, lease_shortfall }
             }
             4 => ChangeRefusal::DocumentMissing { at: self.name() },
             5 => ChangeRefusal::OtherKey { node: self.name() },

@@ -215,8 +215,11 @@ fn membership_refusals() -> Vec<ChangeRefusal> {
         ChangeRefusal::TwoAtOnce => ChangeRefusal::TwoAtOnce,
         ChangeRefusal::MasterMustLead => ChangeRefusal::MasterMustLead,
         ChangeRefusal::NotAnObserver { .. } => ChangeRefusal::NotAnObserver { node: node.clone() },
+        ChangeRefusal::NotCaughtUp { lease_shortfall: Some(_), .. } => {
+            ChangeRefusal::NotCaughtUp { node: at.clone(), unheard: None, lease_shortfall: Some(SPAN) }
+        },
         ChangeRefusal::NotCaughtUp { .. } => {
-            ChangeRefusal::NotCaughtUp { node: node.clone(), unheard: None }
+            ChangeRefusal::NotCaughtUp { node: node.clone(), unheard: None, lease_shortfall: None }
         },
         ChangeRefusal::DocumentMissing { .. } => ChangeRefusal::DocumentMissing { at: at.clone() },
         ChangeRefusal::OtherKey { .. } => ChangeRefusal::OtherKey { node: node.clone() },

@@ -97,7 +97,8 @@ pub fn warn_of_outdated_voters(
 }
 
 /// Proposes `text` as the successor of `revision`. Retries for up to `timeout` while the edit is
-/// rejected for a temporary reason, such as a missing master.
+/// rejected for a temporary reason, such as a missing master. A change of voters that has to wait
+/// for an earlier lease is not retried, so that the caller can say why it waits.
 pub fn propose(
     socket: &ResolvedPath,
     revision: u64,
@@ -105,7 +106,8 @@ pub fn propose(
     timeout: Duration,
 ) -> Result<EditReport, Failure> {
     let attempt = || propose_once(socket, revision, text);
-    clock::retry(timeout, TRY_EVERY, attempt, |it| it.as_ref().is_ok_and(EditReport::is_temporary))
+    let should_retry = |report: &EditReport| report.is_temporary() && !awaits_lease(report);
+    clock::retry(timeout, TRY_EVERY, attempt, |it| it.as_ref().is_ok_and(should_retry))
 }
 
 fn propose_once(socket: &ResolvedPath, revision: u64, text: &str) -> Result<EditReport, Failure> {
@@ -124,6 +126,12 @@ impl Answer for EditReport {
 /// Returns whether the edit was rejected because another edit was committed first.
 pub fn is_moved(report: &EditReport) -> bool {
     report.is_rejected_as(Code::RejectedRevisionMoved)
+}
+
+/// Returns whether the edit was rejected because the voters cannot change until an earlier lease has
+/// ended (R304).
+pub(crate) fn awaits_lease(report: &EditReport) -> bool {
+    report.is_rejected_as(Code::RejectedEarlierLease)
 }
 
 /// Returns the report for an edit that would leave `before` unchanged. Such an edit is not sent to

@@ -10,11 +10,12 @@ use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::yaml_edit::YamlEditError;
 use quorate_config::wire::control::EditReport;
 use quorate_config::wire::words::EditVerdict;
+use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};
-use crate::edit::propose::propose;
+use crate::edit::propose::{TRY_EVERY, awaits_lease, propose};
 use crate::input::invalid;
 use crate::terminal::console::Console;
 
@@ -62,7 +63,7 @@ pub(crate) fn propose_steps(
         }
 
         // If the change has only one step, return its outcome as it is, without a progress summary.
-        let report = match propose(socket, revision, &step.body, timeout) {
+        let report = match propose_step(socket, revision, step, timeout, console) {
             Ok(report) if count == 1 => return Ok(report),
             Ok(report) => report,
             Err(failure) if count == 1 => return Err(failure),
@@ -89,6 +90,27 @@ pub(crate) fn propose_steps(
     }
 
     Ok(last_report.expect("a plan has at least one step"))
+}
+
+/// Proposes one step. If the step has to wait for an earlier lease, says so and waits beyond
+/// `timeout`, because that lease ends by itself (R304).
+fn propose_step(
+    socket: &ResolvedPath,
+    revision: u64,
+    step: &Step,
+    timeout: Duration,
+    console: &mut Console<'_>,
+) -> Result<EditReport, Failure> {
+    let mut report = propose(socket, revision, &step.body, timeout)?;
+    if awaits_lease(&report) {
+        console.note(&format!("{}; waiting for that", report.message));
+    }
+
+    while awaits_lease(&report) {
+        pause(TRY_EVERY);
+        report = propose(socket, revision, &step.body, timeout)?;
+    }
+    Ok(report)
 }
 
 /// Fails if `after` changes the cluster's identity or lowers its term, which no master would

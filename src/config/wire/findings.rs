@@ -186,7 +186,7 @@ impl Finding {
     /// Returns whether the finding has this `code` and this `topic` (see [`Self::about`]). This
     /// works only for a finding about a service or a node, because the test expects a space after
     /// the topic, as in `CODE/TOPIC on NODE`.
-    pub(crate) fn is_about(&self, code: Code, topic: &str) -> bool {
+    pub fn is_about(&self, code: Code, topic: &str) -> bool {
         self.id.starts_with(&format!("{code}/{topic} "))
     }
 

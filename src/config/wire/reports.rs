@@ -711,12 +711,14 @@ impl EditReport {
     }
 
     /// Whether the edit was rejected for a reason that may be temporary: there is no master yet,
-    /// another edit is pending, or a new member is not up to date yet.
+    /// another edit is pending, a new member is not up to date yet, or an earlier lease has not
+    /// ended.
     pub fn is_temporary(&self) -> bool {
         let temporary = [
             Code::RejectedNotMaster,
             Code::RejectedEditPending,
             Code::RejectedNotCaughtUp,
+            Code::RejectedEarlierLease,
             Code::RejectedDocumentMissing,
         ];
         temporary.into_iter().any(|code| self.is_rejected_as(code))

@@ -36,6 +36,7 @@ use crate::core::driver::View;
 use crate::core::hook_results::HookFailure;
 use crate::core::objections::ObjectionSource;
 use crate::events::logger::repeated;
+use crate::membership::joining_members;
 use crate::storage::config_files;
 use crate::workload::usual_programs;
 
@@ -272,6 +273,7 @@ impl Control {
             services,
             self.services.iter().flat_map(|it| it.examination_findings(status)).collect(),
             self.election_findings(status, &view.committed),
+            Vec::from_iter(joining_members::wait_for_lease(&view.committed, &view.status)),
             self.extensions.iter().flat_map(|it| it.findings()).collect(),
         ];
 

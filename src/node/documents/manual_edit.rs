@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use log::Level;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::credentials::{self, Credentials};
 use quorate_config::settings::{self, cluster, destination, masks};
@@ -20,7 +21,7 @@ use quorate_config::wire::document_archive::Archive;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
-use quorate_protocol::membership::ChangeRefusal;
+use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::Hash;
 use quorate_system::poll::Deadline;
 use quorate_system::time_zone;
@@ -30,6 +31,7 @@ use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, next_actio
 use super::voter_support;
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
+use crate::events::logger::repeated;
 use crate::membership::{author, revocations};
 
 /// The delay before cluster.yaml is checked again, in two cases: the file was blank, or the master
@@ -442,6 +444,12 @@ impl ManualEdits {
         match why {
             // No master has seen the edit yet, so retry without a time limit.
             Rejection::NotMaster { .. } => true,
+            // An earlier lease ends by itself, but may last longer than the limit below (R304).
+            Rejection::Members(ChangeRefusal::NotCaughtUp { lease_shortfall: Some(_), .. }) => {
+                let path = self.path.display();
+                repeated(Level::Info, format!("the manual edit of {path} waits: {EARLIER_LEASE}"));
+                true
+            }
             // These rejections are temporary, so retry for a while. In order, they mean that the
             // master is waiting for another edit to complete, for a measurement of the round-trip
             // time, or for a member to catch up.

@@ -10,7 +10,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::NewcomerReport;
 use quorate_config::wire::findings::Finding;
 use quorate_protocol::durable::Document;
-use quorate_protocol::membership::{Member, MemberRole};
+use quorate_protocol::membership::{EARLIER_LEASE, Member, MemberRole};
 use quorate_protocol::status::{PeerStatus, Status};
 use quorate_protocol::types::NodeId;
 
@@ -35,6 +35,22 @@ pub(crate) fn reports(
     };
 
     ClusterDocument::of(committed).pending.newcomers.iter().filter_map(report).collect()
+}
+
+/// Returns the new members whose promotion is approved.
+pub(super) fn approved(committed: &Document) -> impl Iterator<Item = &PendingMember> {
+    ClusterDocument::of(committed).pending.newcomers.iter().filter(|newcomer| newcomer.is_approved)
+}
+
+/// Returns a notice if this node is master, and promotes no member until an earlier lease has ended
+/// (R304).
+pub(crate) fn wait_for_lease(committed: &Document, status: &Status) -> Option<Finding> {
+    let seconds = status.lease_shortfall?.as_millis().div_ceil(1_000).max(1);
+    approved(committed).next()?;
+
+    let message = format!("New nodes can get a vote in about {seconds} s");
+    let finding = Finding::expected(Code::NodeJoining, message, "that needs no command");
+    Some(finding.with_detail(&format!(": {EARLIER_LEASE}")).about("lease"))
 }
 
 /// Returns a notice if nodes of `--peers` have never joined. They are recognized by their

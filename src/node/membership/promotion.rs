@@ -9,20 +9,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::names;
 use quorate_config::settings::pending_members::PendingMember;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::codes::Code;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
+use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
 use crate::events::transient::SETTLE_WITHIN;
-use crate::membership::joining_members::{self, obstacle};
+use crate::membership::joining_members::{self, approved, obstacle};
 use crate::membership::propose::{self, EditFailure};
 
 /// The delay between attempts to promote a member that is not ready yet.
@@ -128,11 +128,6 @@ impl Promotions {
     }
 }
 
-/// Returns the new members whose promotion is approved.
-fn approved(committed: &Document) -> impl Iterator<Item = &PendingMember> {
-    ClusterDocument::of(committed).pending.newcomers.iter().filter(|newcomer| newcomer.is_approved)
-}
-
 /// Proposes the promotion of `newcomer`. The error explains why the promotion is not possible yet.
 fn promote(driver: &Driver, committed: &Document, newcomer: &PendingMember) -> Result<(), String> {
     let PendingMember { id, becomes, .. } = newcomer;
@@ -142,6 +137,11 @@ fn promote(driver: &Driver, committed: &Document, newcomer: &PendingMember) -> R
     let action = format!("promoted {id}");
 
     propose::propose(driver, committed, &yaml_edits, &action).map_err(|why| match why {
+        // Leave out the remaining time, because each new message is logged.
+        EditFailure::Rejected(Rejection::Members(ChangeRefusal::NotCaughtUp {
+            lease_shortfall: Some(_),
+            ..
+        })) => EARLIER_LEASE.to_owned(),
         // The election protocol refuses to promote the member yet. If a missing connection is the
         // cause, name that connection, which is more helpful than the protocol's reason.
         EditFailure::Rejected(Rejection::Members(refusal)) => {

@@ -11,12 +11,16 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::encoding;
 use crate::data::quorum;
 use crate::data::timing::Timing;
 use crate::data::types::{ClusterId, Label, NodeId, Pin, StorageId, Term};
 
 /// The maximum number of members that vote.
 pub const VOTERS_MAX: usize = 9;
+
+/// The reason why a change of voters waits (R304).
+pub const EARLIER_LEASE: &str = "a program may still rely on an earlier, longer lease";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberRole {
@@ -194,12 +198,20 @@ pub enum ChangeRefusal {
     },
     /// A new voter is not ready. It has not been connected for long enough, or it lacks the current
     /// cluster.yaml, or its link with another voter fails in one direction.
+    ///
+    /// With `lease_shortfall`, it is the lease that has not caught up (R304). That case has no
+    /// variant of its own, because a node of release 1.2 that forwards an edit could not decode it.
     NotCaughtUp {
-        /// The new voter.
+        /// The voter that would be added or removed.
         node: NodeId,
         /// The direction of the link that fails, if that is the reason.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         unheard: Option<Unheard>,
+        /// About how long it takes until the present voters support every deadline that a
+        /// supervisor was given, if that is the reason.
+        #[serde(rename = "lease_shortfall_ns", default, with = "encoding::optional_nanoseconds")]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        lease_shortfall: Option<Duration>,
     },
     /// The change introduces a key that one voter does not know yet, because that voter's
     /// cluster.yaml is outdated. The voter would reject connections that use the key. The key is
@@ -233,10 +245,15 @@ impl fmt::Display for ChangeRefusal {
             Self::NotAnObserver { node } => {
                 write!(f, "{node} must be an observer before it becomes a voter")
             }
-            Self::NotCaughtUp { node, unheard: None } => {
+            Self::NotCaughtUp { lease_shortfall: Some(shortfall), .. } => write!(
+                f,
+                "{EARLIER_LEASE}, so the voters can change only in about {} s",
+                shortfall.as_millis().div_ceil(1_000).max(1)
+            ),
+            Self::NotCaughtUp { node, unheard: None, .. } => {
                 write!(f, "{node} has not yet been connected and up to date for long enough")
             }
-            Self::NotCaughtUp { node, unheard: Some(Unheard { speaker, listener }) } => write!(
+            Self::NotCaughtUp { node, unheard: Some(Unheard { speaker, listener }), .. } => write!(
                 f,
                 "{listener} receives nothing from {speaker}, and {node} gets a vote only once it \
                  and every voter reach each other"

@@ -189,6 +189,9 @@ pub struct Status {
     pub acting_until: Option<Moment>,
     /// The time until this node's lease expires, if it holds one.
     pub lease_left: Option<Duration>,
+    /// For about how long this master refuses a change of voters, because a supervisor may still
+    /// rely on an earlier, longer lease (R304). `None` while an edit is pending.
+    pub lease_shortfall: Option<Duration>,
     /// The master to which this node has promised its support, and the time until the promise
     /// expires.
     pub promise: Option<(NodeId, Duration)>,

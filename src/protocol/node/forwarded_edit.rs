@@ -138,7 +138,7 @@ impl Node {
     /// Validates an edit on the master, and either rejects it or begins to replicate it.
     fn handle_edit(&mut self, now: Moment, asker: EditOrigin, revision: u64, document: &Document) {
         let Role::Master(master) = &mut self.role else { return };
-        let master_context = master.master_context(&self.state, &document.config.members);
+        let master_context = master.master_context(&self.state, &document.config.members, now);
         let editor = match &asker {
             EditOrigin::Client(_) => &self.state.me,
             EditOrigin::Peer(from, _) => from,

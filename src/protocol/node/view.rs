@@ -48,6 +48,10 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         changes: node.cluster_view.changes,
         acting_until,
         lease_left: node.lease_left(now),
+        lease_shortfall: match &node.role {
+            Role::Master(master) if master.is_settled() => master.lease_shortfall(state, now),
+            Role::Master(_) | Role::Follower(_) | Role::Candidate(_) => None,
+        },
         promise: state.running_promise(now).and_then(|promise| {
             let left = promise.remaining(now)?;
             Some((promise.holder.clone(), left))

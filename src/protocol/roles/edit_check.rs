@@ -30,13 +30,16 @@ pub(crate) struct MasterContext<'a> {
     /// The time at which the master's lease would end if only the voters in the edited cluster.yaml
     /// were counted (R25).
     pub(crate) lease_end: Option<Moment>,
+    /// By how much the lease of the present voters falls short of the longest lease on which a
+    /// supervisor may still rely (R304).
+    pub(crate) lease_shortfall: Option<Duration>,
     /// The replication state of the current cluster.yaml, which records the nodes that have stored
     /// it.
     pub(crate) replication: &'a Replication,
 }
 
-/// Checks every condition that must hold before the master accepts an edit (R19, R25, R43). Returns
-/// the new cluster.yaml to replicate.
+/// Checks every condition that must hold before the master accepts an edit (R19, R25, R43, R304).
+/// Returns the new cluster.yaml to replicate.
 ///
 /// `editor` is the node on which the edit was requested. `revision` is the revision on which the
 /// edit is based.
@@ -63,6 +66,7 @@ pub(crate) fn validate(
         .map_err(Rejection::Members)?;
     check_round_trip(master_context, state, after)?;
     check_lease(master_context, state, after, now)?;
+    check_issued_deadlines(master_context, state, after)?;
 
     next_version(master_context, state, edited)
 }
@@ -144,6 +148,30 @@ fn check_lease(
     let is_short =
         master_context.lease_end.is_none_or(|end| now.may_have_reached(end.before(reserve)));
     if is_short { Err(Rejection::LeaseTooShort) } else { Ok(()) }
+}
+
+/// Checks that the voters do not change until the present ones support every deadline that a
+/// supervisor was given (R304).
+///
+/// A supervisor may never learn that its deadline has moved to an earlier time. A majority after
+/// one change of voters still includes a supporter of the old deadline. After two changes, it need
+/// not.
+pub(crate) fn check_issued_deadlines(
+    master_context: &MasterContext<'_>,
+    state: &NodeState,
+    after: &ClusterConfig,
+) -> Result<(), Rejection> {
+    if let Some(shortfall) = master_context.lease_shortfall
+        && let Some(voter) =
+            membership_change::changed_voters(state.members(), &after.members).next()
+        && state.keeps(Rule::IssuedDeadlinesLast)
+    {
+        let node = voter.id.clone();
+        let refusal =
+            ChangeRefusal::NotCaughtUp { node, unheard: None, lease_shortfall: Some(shortfall) };
+        return Err(Rejection::Members(refusal));
+    }
+    Ok(())
 }
 
 /// Returns `edited` with the next version and revision, in this master's term.

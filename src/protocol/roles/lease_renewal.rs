@@ -212,6 +212,20 @@ impl LeaseRenewal {
         self.lease.end(Self::reliable_voters(state, members), peers_needed)
     }
 
+    /// Returns by how much the lease falls short of the longest one on which a supervisor may still
+    /// rely, or `None` if it does not (R304). Renewals close the gap in about that time.
+    pub(crate) fn shortfall(&self, state: &NodeState, now: Moment) -> Option<Duration> {
+        let Activity::Acting { latest_end, .. } = state.safety.activity else { return None };
+        // The only voter supports every deadline, because it gives no vote while its processes may
+        // be alive (R12, R34).
+        if state.members().majority() == 1 {
+            return None;
+        }
+
+        let end = self.lease_end_under(state, state.members()).unwrap_or(now);
+        if end.has_surely_reached(latest_end) { None } else { Some(latest_end.held_since(end)) }
+    }
+
     /// Returns the current voters, other than this node, whose promises count towards the lease.
     fn supporters(state: &NodeState) -> impl Iterator<Item = &Member> {
         Self::reliable_voters(state, state.members())

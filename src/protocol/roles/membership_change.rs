@@ -28,9 +28,7 @@ pub(crate) fn check(
     now: Moment,
 ) -> Result<(), ChangeRefusal> {
     let before = state.members();
-    let added = voters_only_in(after, before).count();
-    let removed = voters_only_in(before, after).count();
-    let changes = added + removed;
+    let changes = changed_voters(before, after).count();
     if changes > 1 && state.keeps(Rule::OneVoterAtATime) {
         return Err(ChangeRefusal::TwoAtOnce);
     }
@@ -59,6 +57,14 @@ pub(crate) fn check(
     let have = ready.count();
     let need = after.majority();
     if have < need { Err(ChangeRefusal::NoMajority { have, need }) } else { Ok(()) }
+}
+
+/// Returns the voters that are added or removed if the membership changes from `before` to `after`.
+pub(crate) fn changed_voters<'a>(
+    before: &'a Membership,
+    after: &'a Membership,
+) -> impl Iterator<Item = &'a Member> {
+    voters_only_in(after, before).chain(voters_only_in(before, after))
 }
 
 /// Returns the voters of `one` that are not voters in `other`. A node whose disk has changed counts
@@ -136,13 +142,13 @@ fn check_new_voter(
         has_document && now.waited_since(peer.streak_start) >= min_connected
     });
     let Some(peer) = caught_up_peer else {
-        return Err(ChangeRefusal::NotCaughtUp { node, unheard: None });
+        return Err(ChangeRefusal::NotCaughtUp { node, unheard: None, lease_shortfall: None });
     };
 
     check_all_voters_have_document(state, replication)?;
     let unheard = find_broken_link(state, new, &peer.presence);
     if unheard.is_some() && state.keeps(Rule::VotersReachEachOther) {
-        return Err(ChangeRefusal::NotCaughtUp { node, unheard });
+        return Err(ChangeRefusal::NotCaughtUp { node, unheard, lease_shortfall: None });
     }
     Ok(())
 }

@@ -15,7 +15,10 @@ pub(crate) enum Activity {
     /// No process is running, and this has been confirmed.
     Idle,
     /// The processes may run until either of the node's two clocks reaches `until`.
-    Acting { term: Term, until: Moment },
+    ///
+    /// `latest_end` is the end of the longest lease from which any deadline of this term was
+    /// derived. A supervisor that has missed the later orders still relies on that lease (R304).
+    Acting { term: Term, until: Moment, latest_end: Moment },
     /// The processes were ordered to stop, but are not confirmed dead yet. They are killed at
     /// `kill`.
     Stopping { term: Term, kill: Moment, is_overdue: bool },
@@ -39,7 +42,8 @@ impl Activity {
 impl NodeState {
     pub(crate) fn start_acting(&mut self, term: Term, until: Moment) {
         let kill = self.kill_after(until);
-        self.safety.activity = Activity::Acting { term, until };
+        let latest_end = until.after(self.timing().stop_budget());
+        self.safety.activity = Activity::Acting { term, until, latest_end };
         self.effects.orders.push(ActivityOrder::Start { term, until, kill });
     }
 
@@ -49,15 +53,16 @@ impl NodeState {
     }
 
     /// Sets the time until which the processes may run. This is normally later than before, but it
-    /// can be earlier if the set of voters has changed.
+    /// can be earlier, for example after an edit of the voters or of the timing.
     pub(crate) fn extend_acting(&mut self, until: Moment) {
         #[cfg(test)]
         let until = mutant::extended_until(self, until);
-        if let Activity::Acting { term, until: old } = self.safety.activity
+        if let Activity::Acting { term, until: old, latest_end } = self.safety.activity
             && old != until
         {
             let kill = self.kill_after(until);
-            self.safety.activity = Activity::Acting { term, until };
+            let latest_end = latest_end.latest(until.after(self.timing().stop_budget()));
+            self.safety.activity = Activity::Acting { term, until, latest_end };
             self.effects.orders.push(ActivityOrder::Extend { term, until, kill });
         }
     }

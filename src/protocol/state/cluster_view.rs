@@ -481,7 +481,7 @@ impl Evidence<'_> {
 /// Returns the best available evidence of the current master: this node's own mastership, the
 /// master's heartbeats, or the report of a peer.
 fn best_evidence(state: &NodeState, now: Moment) -> Option<Evidence<'_>> {
-    if let Activity::Acting { term, until } = state.safety.activity
+    if let Activity::Acting { term, until, .. } = state.safety.activity
         && !now.may_have_reached(until)
     {
         return Some(Evidence { id: &state.me, term, source: Source::Own, seen: now });

@@ -11,8 +11,10 @@
 //!    from before the voter gave it ([`LeaseRenewal::supported`]), and shortens it by the drift of
 //!    both clocks ([`Timing::lease_length`]). The lease therefore ends before those promises do.
 //! 4. **The master's processes are dead before its lease ends** ([`LeaseRenewal::acting_until`]).
-//!    Their supervisors know that deadline, and enforce it even if the daemon hangs. Until
-//!    [`lease_holders`] reports the processes dead, the node gives no vote and no promise.
+//!    Their supervisors enforce the last deadline that they got, even if the daemon hangs. A
+//!    supervisor may miss any later order, so every deadline that was issued must stay safe. It
+//!    does, because no promise is ever shortened ([`NodeState::promise`]). Until [`lease_holders`]
+//!    reports the processes dead, the node gives no vote and no promise.
 //! 5. **Any two majorities share a node.** A successor thus needs the vote of the old master, or of
 //!    a voter that supports the old lease. Neither votes while the old processes can run. A node
 //!    that has voted refuses the heartbeats of earlier terms, so the old lease cannot be renewed.
@@ -21,32 +23,44 @@
 //!
 //! - **A restart.** The node has forgotten its promises and its lease, so it stays out of elections
 //!   until the longest one must have expired (`quiet_until`). A node that has lost its disk does
-//!   not count at all ([`NodeState::is_voter_with_disk`]).
+//!   not count at all ([`NodeState::is_voter_with_disk`]), and returns only by two changes of
+//!   voters.
 //! - **The early end of a promise.** A master releases its term only after its processes are dead
-//!   ([`NodeState::note_release`]). The heartbeat of a later master also replaces a promise. That
+//!   ([`Master::finish`]). The heartbeat of a later master also replaces a promise. That
 //!   master has already won, so by step 5 the old processes are dead.
 //! - **A change of voters.** As in Raft, majorities keep overlapping. An edit adds or removes one
 //!   voter ([`membership_change::check`]), and only after the previous version is committed in the
 //!   master's term ([`edit_check::check_readiness`]). A candidacy is tied to one version, and a
-//!   voter with a newer one refuses it. Until the commit, the lease needs both majorities.
+//!   voter with a newer one refuses it. A winner therefore has the last committed voters or the
+//!   next ones, and until the commit, the lease needs both majorities. A deadline from before the
+//!   edit is supported by a majority of the former voters, which overlaps every new majority. The
+//!   next change waits until the present voters support that deadline too
+//!   ([`edit_check::check_issued_deadlines`]).
+//!
+//! A shorter timing, edited or automatic, also moves the deadline to an earlier time. That needs no
+//! rule, because the longer promises keep running. The only voter needs no promise at all (step 4).
 //!
 //! The argument assumes that clocks keep within `timing.drift`, that a disk keeps what it has
 //! confirmed and is never cloned, that the kernel runs a supervisor and ends a killed process in
-//! time, and that no member lies. It covers one cluster: `identity` deals with a second one, from
-//! a repeated founding or a forced recovery. A unit, a mount or an address can outlive the master's
-//! processes, and [`holders`] tracks those. `contrib/doc/guarantees.md` has the exact limits.
+//! time, and that no member lies. A master that finds a voter's clock too fast shortens its lease
+//! (R27), but that limits the harm only if the supervisors get the order. The argument covers one
+//! cluster: `identity` deals with a second one, from a repeated founding or a forced recovery. A
+//! unit, a mount or an address can outlive the master's processes, and [`holders`] tracks those.
+//! `contrib/doc/guarantees.md` has the exact limits.
 //!
 //! [`Candidate::advance`]: crate::roles::candidate::Candidate::advance
 //! [`VoteContext::vote`]: crate::state::vote::VoteContext::vote
 //! [`VoteContext::check_free_to_vote`]: crate::state::vote::VoteContext::check_free_to_vote
 //! [`NodeState::send_after_vote`]: crate::state::node_state::NodeState::send_after_vote
-//! [`NodeState::note_release`]: crate::state::node_state::NodeState::note_release
+//! [`NodeState::promise`]: crate::state::node_state::NodeState::promise
+//! [`Master::finish`]: crate::roles::master::Master::finish
 //! [`follower::on_heartbeat`]: crate::roles::follower::on_heartbeat
 //! [`LeaseRenewal::lease_end`]: crate::roles::lease_renewal::LeaseRenewal::lease_end
 //! [`LeaseRenewal::supported`]: crate::roles::lease_renewal::LeaseRenewal::supported
 //! [`LeaseRenewal::acting_until`]: crate::roles::lease_renewal::LeaseRenewal::acting_until
 //! [`membership_change::check`]: crate::roles::membership_change::check
 //! [`edit_check::check_readiness`]: crate::roles::edit_check::check_readiness
+//! [`edit_check::check_issued_deadlines`]: crate::roles::edit_check::check_issued_deadlines
 //! [`NodeState::is_voter_with_disk`]: crate::state::node_state::NodeState::is_voter_with_disk
 //! [`Timing::lease_length`]: crate::data::timing::Timing::lease_length
 //! [`lease_holders`]: crate::mastership::lease_holders

@@ -172,7 +172,8 @@ fn only_an_existing_observer_can_become_a_voter() {
 /// Promises: P7
 #[test]
 fn an_observer_that_is_down_just_restarted_or_lagging_cannot_become_a_voter() {
-    let not_caught_up = ChangeRefusal::NotCaughtUp { node: configs::name(D), unheard: None };
+    let not_caught_up =
+        ChangeRefusal::NotCaughtUp { node: configs::name(D), unheard: None, lease_shortfall: None };
     let mut cluster = settled(&[V, V, V, O]);
 
     cluster.crash(D);
@@ -211,7 +212,7 @@ fn an_observer_becomes_a_voter_only_if_its_links_to_all_voters_work_both_ways() 
         let node = configs::name(D);
         let unheard =
             Some(Unheard { speaker: configs::name(speaker), listener: configs::name(listener) });
-        let refusal = ChangeRefusal::NotCaughtUp { node, unheard };
+        let refusal = ChangeRefusal::NotCaughtUp { node, unheard, lease_shortfall: None };
         assert_eq!(refused(&cluster.edit_roles(A, &[V, V, V, V])), &refusal);
 
         cluster.heal();

@@ -25,6 +25,7 @@ mod founding;
 mod handovers;
 mod health;
 pub(crate) mod holders;
+mod issued_deadlines;
 mod lagging_data;
 mod leases;
 pub(crate) mod linearizability;

@@ -246,6 +246,11 @@ impl TestCluster {
         self.world.put_to_sleep(node, SleepState::Paused);
     }
 
+    /// Makes the `quorate run` of `node` hang, so that its supervisor keeps its present deadline.
+    pub(crate) fn hang_client(&mut self, node: usize) {
+        self.world.hang_client(node);
+    }
+
     /// Suspends the machine. Its boot clock keeps running, and its raw monotonic clock stops.
     pub(crate) fn suspend(&mut self, node: usize) {
         self.world.put_to_sleep(node, SleepState::Suspended);

@@ -4,6 +4,7 @@ pub(crate) mod auto_timing;
 pub(crate) mod clocks;
 pub(crate) mod crash_release;
 pub(crate) mod cut_links;
+pub(crate) mod earlier_lease;
 pub(crate) mod failover;
 pub(crate) mod latency;
 pub(crate) mod linearizability;

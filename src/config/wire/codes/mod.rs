@@ -271,6 +271,7 @@ pub fn of_members(refusal: &ChangeRefusal) -> Code {
         ChangeRefusal::TwoAtOnce => Code::RejectedTwoAtOnce,
         ChangeRefusal::MasterMustLead => Code::RejectedMasterMustLead,
         ChangeRefusal::NotAnObserver { .. } => Code::RejectedNotAnObserver,
+        ChangeRefusal::NotCaughtUp { lease_shortfall: Some(_), .. } => Code::RejectedEarlierLease,
         ChangeRefusal::NotCaughtUp { .. } => Code::RejectedNotCaughtUp,
         ChangeRefusal::DocumentMissing { .. } => Code::RejectedDocumentMissing,
         ChangeRefusal::OtherKey { .. } => Code::RejectedOtherKey,

@@ -682,6 +682,10 @@ codes! {
             "A new voter has not been connected and up to date for long enough, or it and some \
              voter cannot reach each other.",
             "Wait a little. If quorate status names a closed port, open it.";
+        RejectedEarlierLease = "rejected-earlier-lease":
+            "A program may still rely on an earlier, longer lease, which the present voters have \
+             not promised. That can happen after the timing was shortened.",
+            "Wait, for at most the former dead_after. Commands and joining nodes wait by themselves.";
         RejectedDocumentMissing = "rejected-document-missing":
             "A voter does not have the revision of cluster.yaml that lists the new voter, or \
              another voter's next key.",

@@ -366,6 +366,12 @@ impl Master {
         self.lease_renewal.lease_left(state, now)
     }
 
+    /// Returns for about how long the voters cannot change, because a supervisor may still rely on a
+    /// lease that they do not support (R304).
+    pub(crate) fn lease_shortfall(&self, state: &NodeState, now: Moment) -> Option<Duration> {
+        self.lease_renewal.shortfall(state, now)
+    }
+
     /// Returns the time until which this master holds the lease, whether or not it runs services
     /// (N9). A master without services counts as the holder only once it has committed the
     /// configuration in this term.
@@ -395,6 +401,7 @@ impl Master {
         &self,
         state: &NodeState,
         members: &Membership,
+        now: Moment,
     ) -> MasterContext<'_> {
         let lease_end = self.lease_renewal.lease_end_under(state, members);
         #[cfg(test)]
@@ -406,6 +413,7 @@ impl Master {
             is_ending: self.has_planned_stop(),
             round_trip: state.round_trip_under(members),
             lease_end,
+            lease_shortfall: self.lease_shortfall(state, now),
             replication: &self.replication,
         }
     }

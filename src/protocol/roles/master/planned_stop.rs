@@ -404,7 +404,7 @@ impl Master {
 
     /// Completes a planned stop once all processes of this mastership are dead. Returns `None`
     /// while there is still something to wait for.
-    pub(super) fn finish(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
+    pub(crate) fn finish(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.as_mut()?;
         stop.was_overdue |= state.safety.activity.is_overdue();
 

@@ -64,6 +64,29 @@ impl World {
         self.follow_up(lasts / 2, Kind::Crash, master);
     }
 
+    /// Leaves the master's supervisor with a deadline that only half of the followers support, and
+    /// then takes the vote from those followers, one after another.
+    ///
+    /// The other half is cut off until the timing is shortened, so that it never gives promises
+    /// that reach the deadline.
+    pub(crate) fn outdated_deadline(&mut self) {
+        let Some(master) = self.acting() else { return };
+        let others = self.random_followers(master);
+        let (cut_off, supporters) = others.split_at(others.len() / 2);
+
+        let promise = self.promise();
+        let mut at = promise;
+        self.later(at, Undo::HangClientFor(master, promise));
+        self.later(at, Undo::ShortenTiming(master));
+
+        at += promise / 20;
+        self.cut_for(links_between(master, cut_off), at);
+        for &voter in supporters {
+            at += self.draw.between(promise / 50, promise / 8);
+            self.later(at, Undo::Demote { editor: master, voter });
+        }
+    }
+
     /// Returns all nodes except `master`, in random order.
     fn random_followers(&mut self, master: usize) -> Vec<usize> {
         let order = self.draw.shuffled(self.plan.size);

@@ -93,11 +93,16 @@ pub(crate) enum Kind {
     Relief,
     /// An operator runs a command that founds, joins, recovers or moves a node.
     Operator,
+    /// A `quorate run` hangs for a while, so that its supervisor gets orders late or never.
+    HungClient,
+    /// While the master's `quorate run` hangs, an operator shortens the timing, and removes the
+    /// voters that have given the longest promises.
+    OutdatedDeadline,
 }
 
 impl Kind {
     /// All kinds of faults.
-    pub(crate) const ALL: [Self; 32] = [
+    pub(crate) const ALL: [Self; 34] = [
         Self::OneWayCut,
         Self::LinkCut,
         Self::Deaf,
@@ -130,6 +135,8 @@ impl Kind {
         Self::MissedEdit,
         Self::Relief,
         Self::Operator,
+        Self::HungClient,
+        Self::OutdatedDeadline,
     ];
 }
 
@@ -165,6 +172,14 @@ pub(crate) enum Undo {
     PutBack(usize),
     /// Cuts these links for the given duration.
     CutFor(Vec<(usize, usize)>, Duration),
+    /// Makes the `quorate run` of this node hang for the given duration.
+    HangClientFor(usize, Duration),
+    /// Lets the hung `quorate run` of this node continue.
+    ResumeClient(usize),
+    /// Proposes the shortest timing of the plan on this node.
+    ShortenTiming(usize),
+    /// Proposes on `editor` that `voter` becomes an observer.
+    Demote { editor: usize, voter: usize },
 }
 
 impl World {
@@ -176,7 +191,11 @@ impl World {
             // operators, half of the remaining faults are operator commands.
             let is_edit = self.plan.churns && self.storm.one_in(2);
             let is_operator_command = self.plan.is_operated && self.storm.one_in(2);
-            let kind = if is_edit {
+            // The sequence `OutdatedDeadline` needs many steps to succeed, so it gets more tries.
+            let outdates = kinds.contains(&Kind::OutdatedDeadline) && self.storm.one_in(5);
+            let kind = if outdates {
+                Kind::OutdatedDeadline
+            } else if is_edit {
                 Kind::Edit
             } else if is_operator_command {
                 Kind::Operator
@@ -254,6 +273,11 @@ impl World {
             Kind::ForgetfulVoter => self.forgetful_voter(),
             Kind::StaggeredLoss => self.staggered_loss(),
             Kind::MissedEdit => self.missed_edit(),
+            Kind::HungClient => {
+                let lasts = self.draw_fault_duration();
+                self.undo(Undo::HangClientFor(at, lasts));
+            }
+            Kind::OutdatedDeadline => self.outdated_deadline(),
             Kind::Relief => {
                 let links = self.others(at).flat_map(|peer| both(at, peer)).collect();
                 self.undo(Undo::MendWholly(links));
@@ -296,6 +320,13 @@ impl World {
             Undo::Cure(node) => self.feed(node, Input::Condition(Fitness::default())),
             Undo::PutBack(node) => self.put_back(node),
             Undo::CutFor(links, lasts) => self.cut_for(links, lasts),
+            Undo::HangClientFor(node, lasts) => {
+                self.hang_client(node);
+                self.later(lasts, Undo::ResumeClient(node));
+            }
+            Undo::ResumeClient(node) => self.resume_client(node),
+            Undo::ShortenTiming(node) => self.shorten_timing(node),
+            Undo::Demote { editor, voter } => self.demote(editor, voter),
         }
     }
 

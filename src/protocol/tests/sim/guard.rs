@@ -1,8 +1,9 @@
 //! Simulates the hook supervisor (`Guard`) of one machine, and its child processes. These children
 //! are the programs that actually run while the node is master.
 //!
-//! The supervisor does not depend on the daemon. It knows the latest lease deadline, and stops the
-//! children as soon as either of the machine's two clocks reaches that deadline.
+//! The supervisor does not depend on the daemon. It knows the deadline of the last order that it
+//! got, and stops the children as soon as either of the machine's two clocks reaches that deadline.
+//! Behind a hung `quorate run`, it gets its orders late or never (see `hung_client`).
 //!
 //! The children pass through the following stages. `until`, `kill` and `limit` are the deadlines in
 //! `Children`.
@@ -63,6 +64,8 @@ enum Stage {
 pub(crate) struct Children {
     /// The term in which the children were started.
     pub(crate) term: Term,
+    /// Whether the supervisor has not got some order for these children in time.
+    pub(crate) has_missed_order: bool,
     /// The deadline at which the children are asked to stop.
     until: Moment,
     /// The deadline at which the children are killed.
@@ -200,6 +203,13 @@ impl Guard {
         }
     }
 
+    /// Records that an order for the present children has not reached the supervisor in time.
+    pub(crate) fn note_missed_order(&mut self) {
+        if let Some(children) = &mut self.children {
+            children.has_missed_order = true;
+        }
+    }
+
     /// Executes an order of the daemon. `timing` is the committed timing, which sets how long the
     /// children may take to exit.
     pub(crate) fn execute(
@@ -213,7 +223,15 @@ impl Guard {
             (ActivityOrder::Start { term, until, kill }, None) => {
                 let limit = kill.after(timing.kill());
                 let stage = Stage::Working;
-                self.children = Some(Children { term, until, kill, limit, timing, stage });
+                self.children = Some(Children {
+                    term,
+                    has_missed_order: false,
+                    until,
+                    kill,
+                    limit,
+                    timing,
+                    stage,
+                });
                 self.take_resource();
             }
             (ActivityOrder::Extend { term, until, kill }, Some(children))

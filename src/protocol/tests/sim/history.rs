@@ -121,6 +121,8 @@ pub(crate) struct History {
     /// For each node: the voters among which it needs a majority to remain master. Each entry is a
     /// bit mask in which bit `i` stands for the voter with disk `i`.
     electors: [u32; VOTERS_MAX],
+    /// For each node: what `electors` was before the last change of voters.
+    former_electors: [u32; VOTERS_MAX],
     /// The disk that each node had when it last became master. The node's programs may keep running
     /// after that disk is lost, so the checks of its lease keep using it.
     acts_from: [DiskNumber; VOTERS_MAX],
@@ -218,6 +220,7 @@ impl History {
             held: BTreeMap::from([(position, (1 << size) - 1)]),
             accepted: [position; VOTERS_MAX],
             electors: [known.voters; VOTERS_MAX],
+            former_electors: [known.voters; VOTERS_MAX],
             disks: core::array::from_fn(|node| node),
             acts_from: core::array::from_fn(|node| node),
             promises: vec![Default::default(); size],
@@ -290,6 +293,12 @@ impl History {
     /// counts with the disk that it had when it became master.
     pub(crate) fn is_majority_for(&self, disks: u32, node: usize) -> bool {
         contains_majority(disks | 1 << self.acts_from[node], self.electors[node])
+    }
+
+    /// Like `is_majority_for`, but among the voters before the last change. Such a majority still
+    /// shares a voter with every majority of the present voters.
+    pub(crate) fn was_majority_for(&self, disks: u32, node: usize) -> bool {
+        contains_majority(disks | 1 << self.acts_from[node], self.former_electors[node])
     }
 
     /// Returns the voters whose promise to support the master `holder` is still valid at `now`. The
@@ -383,8 +392,10 @@ impl History {
         //
         // Skip that if the node has got a new disk since it last became master. Its programs from
         // that time may still be running, under a lease from the old voters.
-        if self.acts_from[node] == self.disks[node] {
-            self.electors[node] = self.voters(position);
+        let voters = self.voters(position);
+        if self.acts_from[node] == self.disks[node] && voters != self.electors[node] {
+            self.former_electors[node] = self.electors[node];
+            self.electors[node] = voters;
         }
     }
 

@@ -16,7 +16,7 @@ use crate::effects::{ActivityOrder, ClockFault, Input};
 use crate::meeting::StartCause;
 use crate::membership::Member;
 use crate::node::Node;
-use crate::types::Term;
+use crate::types::{Position, Term};
 
 /// The longest time that the hook supervisor takes to notice that its daemon has died.
 const ORPHANS_NOTICED_MAX: Duration = Duration::from_secs(1);
@@ -41,6 +41,9 @@ impl World {
         machine.instance_id += 1;
         machine.naps += 1;
         machine.backlog.clear();
+        if let Some(orders) = &mut machine.delayed_orders {
+            orders.clear();
+        }
         machine.cancel_wake_up();
         let instance_id = machine.instance_id;
 
@@ -80,6 +83,7 @@ impl World {
         let uptime = machine.draw.between(Duration::from_millis(1), Duration::from_secs(1));
         machine.clocks = Clocks::new(self.now, uptime, uptime);
         machine.recorded = None;
+        machine.delayed_orders = None;
 
         if let Some(term) = machine.guard.lose_power() {
             self.observe(&Fact::Died { term });
@@ -207,7 +211,7 @@ impl World {
 
     // ---- hook supervisor and children ----------------------------------------------------
 
-    /// Passes an order from the daemon of `node` to its hook supervisor.
+    /// Passes an order from the daemon of `node` to its hook supervisor, unless the client hangs.
     pub(crate) fn order(&mut self, node: usize, order: ActivityOrder) {
         self.trace.note(self.now, format_args!("{} orders {order:?}", configs::name(node)));
         self.observe(&Fact::Ordered { node, order });
@@ -216,9 +220,27 @@ impl World {
         let Some(running) = machine.node.as_ref() else { return };
         let timing = running.committed().config.timing;
         let accepted = running.durable().accepted.position;
+        if let Some(orders) = &mut machine.delayed_orders {
+            orders.push((order, timing));
+            return machine.guard.note_missed_order();
+        }
+
         let was_idle = machine.guard.children().is_none();
         machine.guard.execute(order, timing, self.now, &mut machine.draw);
+        self.follow_order(node, order, was_idle, accepted);
+    }
 
+    /// Handles the consequences of an `order` that the hook supervisor of `node` has just executed.
+    /// `was_idle` says whether it had no children, and `accepted` is the position of the
+    /// configuration under which it starts them.
+    pub(super) fn follow_order(
+        &mut self,
+        node: usize,
+        order: ActivityOrder,
+        was_idle: bool,
+        accepted: Position,
+    ) {
+        let machine = &mut self.machines[node];
         match order {
             ActivityOrder::Start { term, .. } if was_idle => {
                 // The daemon records on disk that it is master, so that after a crash the next
@@ -293,7 +315,7 @@ impl World {
 
     /// Schedules the supervisor's notification to the daemon that the children of `term` have
     /// exited.
-    fn confirm_stopped(&mut self, node: usize, term: Term) {
+    pub(super) fn confirm_stopped(&mut self, node: usize, term: Term) {
         let machine = &mut self.machines[node];
         let after = machine.draw.skewed(Duration::from_micros(20), Duration::from_millis(2));
         let instance_id = machine.instance_id;

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use super::random::Draw;
 use crate::durable::Document;
-use crate::effects::{Effects, Input};
+use crate::effects::{ActivityOrder, Effects, Input};
 use crate::node::Node;
 use crate::tests::sim::clock::{Clocks, TrueTime};
 use crate::tests::sim::disk::Disk;
 use crate::tests::sim::guard::Guard;
+use crate::timing::Timing;
 use crate::types::{Moment, NodeId, Position, Term};
 
 /// The number of inputs that can queue up for a paused daemon before messages are dropped. Real
@@ -44,6 +45,9 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     /// The hook supervisor, which owns the master's child processes.
     pub(crate) guard: Guard,
+    /// The orders that have not reached the supervisor because the client hangs, each with the
+    /// timing under which it was given. `None` if the client does not hang.
+    pub(super) delayed_orders: Option<Vec<(ActivityOrder, Timing)>>,
     /// The daemon's protocol state machine, or `None` while the daemon is down.
     pub(crate) node: Option<Arc<Node>>,
     /// Whether the machine is awake, paused or suspended.
@@ -84,6 +88,7 @@ impl Machine {
             clocks,
             disk,
             guard,
+            delayed_orders: None,
             node: None,
             nap: SleepState::Awake,
             backlog: VecDeque::new(),

@@ -40,6 +40,7 @@ pub(crate) mod faults;
 mod founding;
 pub(crate) mod guard;
 pub(crate) mod history;
+mod hung_client;
 mod lineage;
 mod lifecycle;
 mod jobs;

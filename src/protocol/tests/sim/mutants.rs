@@ -43,6 +43,7 @@ fn seeds_max(missing: Missing) -> u64 {
             | Rule::ActivationReserve
             | Rule::TimeoutNowTerm
             | Rule::ExactCopy
+            | Rule::IssuedDeadlinesLast
             | Rule::EditOnce,
         )
         | Missing::BootClock

@@ -15,7 +15,8 @@
 //! | 17 | operated, with cloned machines and rolled-back disks | 20 to 80 |
 //! | the others | the voters are fixed | 2 to 8, or rarely 6 to 24 |
 //!
-//! The lot also turns on NAT, monitoring, adaptive timing and crash records (see `Lot`).
+//! The lot also turns on NAT, monitoring, adaptive timing, crash records and hung clients (see
+//! `Lot`).
 //!
 //! A run has two phases: the *storm*, in which faults are injected, and the *calm* that follows.
 
@@ -80,6 +81,12 @@ impl Lot {
     /// membership changes.
     fn has_nat(self) -> bool {
         matches!(self.0, 7 | 15 | 23 | 24)
+    }
+
+    /// Returns whether a `quorate run` may hang. Lots 0, 8 and 16 combine that with membership
+    /// changes, and lots 8 and 11 with adaptive timing.
+    fn has_hung_clients(self) -> bool {
+        matches!(self.0, 0 | 8 | 11 | 16 | 27)
     }
 
     /// Returns whether the run uses adaptive timing. This is the case in about one run in three.
@@ -243,7 +250,7 @@ impl Plan {
 
         let dead_after = timing.dead_after();
         let long_watch = (dead_after * 15).clamp(Duration::from_secs(10), Duration::from_secs(60));
-        let kinds = any_kinds(churns, is_harsh, is_operated, draw);
+        let kinds = any_kinds(lot, draw);
 
         // Give the machines different wall clocks, but only in runs with operators. Their `recover`
         // command is the only code that reads the wall clock.
@@ -358,23 +365,29 @@ impl Plan {
     }
 }
 
-/// Draws the kinds of faults that can occur. Each of the three flags, which `Plan` describes,
-/// enables additional kinds.
-fn any_kinds(churns: bool, is_harsh: bool, is_operated: bool, draw: &mut Draw) -> BTreeSet<Kind> {
-    // Each kind of fault is enabled in 35 per cent of the runs.
-    let all = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Operator);
+/// Draws the kinds of faults that can occur. The lot enables additional kinds.
+fn any_kinds(lot: Lot, draw: &mut Draw) -> BTreeSet<Kind> {
+    // Each of the other kinds is enabled in 35 per cent of the runs.
+    let only_by_lot = [Kind::Operator, Kind::HungClient, Kind::OutdatedDeadline];
+    let all = Kind::ALL.into_iter().filter(|kind| !only_by_lot.contains(kind));
     let mut kinds: BTreeSet<Kind> = all.filter(|_| draw.percent(35)).collect();
 
-    if churns {
+    if lot.churns() {
         kinds.insert(Kind::Edit);
         if draw.one_in(2) {
             kinds.insert(Kind::Wipe);
         }
     }
-    if is_harsh {
+    if lot.is_harsh() {
         kinds.extend([Kind::Transfer, Kind::Drift]);
     }
-    if is_operated {
+    if lot.has_hung_clients() {
+        kinds.insert(Kind::HungClient);
+    }
+    if lot.has_hung_clients() && lot.churns() {
+        kinds.insert(Kind::OutdatedDeadline);
+    }
+    if lot.is_operated() {
         kinds.remove(&Kind::Wipe);
         kinds.insert(Kind::Operator);
     }

@@ -6,7 +6,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use super::configs::{self, Customs, Seat};
+use super::configs::{self, Customs, Seat, Settings};
 use super::faults::Kind;
 use super::history::Fact;
 use super::world::World;
@@ -82,7 +82,6 @@ impl World {
         let revision = if self.draw.one_in(10) { seen.saturating_sub(1) } else { seen };
         let mut seats = configs::seats(running.committed(), self.plan.size);
         let mut settings = configs::settings(running.committed());
-        let config = Arc::clone(&running.committed().config);
 
         // Change one of three things: the members, the election settings (`customs`), or the whole
         // set of settings. The first two are changed only if `plan.churns` is set.
@@ -94,8 +93,34 @@ impl World {
             settings = self.draw.pick(&self.plan.settings);
         }
 
+        self.propose(node, revision, &seats, settings);
+    }
+
+    /// Proposes at `node` the settings of the plan that have the shortest timing.
+    pub(crate) fn shorten_timing(&mut self, node: usize) {
+        let Some(running) = self.machines[node].node.as_ref() else { return };
+        let seats = configs::seats(running.committed(), self.plan.size);
+        let shortest = self.plan.settings.iter().min_by_key(|it| it.timing.dead_after());
+        let settings = *shortest.expect("a plan has settings");
+        self.propose(node, running.committed().revision, &seats, settings);
+    }
+
+    /// Proposes at `editor` that `voter` becomes an observer.
+    pub(crate) fn demote(&mut self, editor: usize, voter: usize) {
+        let Some(running) = self.machines[editor].node.as_ref() else { return };
+        let mut seats = configs::seats(running.committed(), self.plan.size);
+        seats[voter].role = seats[voter].role.and(Some(MemberRole::Observer));
+        let settings = configs::settings(running.committed());
+        self.propose(editor, running.committed().revision, &seats, settings);
+    }
+
+    /// Proposes at `node` an edit of `revision` that results in these members and settings.
+    fn propose(&mut self, node: usize, revision: u64, seats: &[Seat], settings: Settings) {
+        let Some(running) = self.machines[node].node.as_ref() else { return };
+        let config = Arc::clone(&running.committed().config);
+
         self.edits += 1;
-        if let Some(document) = configs::seated(&seats, settings, self.edits) {
+        if let Some(document) = configs::seated(seats, settings, self.edits) {
             let mut document = configs::of_cluster(document, config.cluster, config.generation);
             // Three edits in four turn monitoring on, so that the run can have *caretakers* (N9). A
             // caretaker is a node that holds the lease only for monitoring, and runs no services.

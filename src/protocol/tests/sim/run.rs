@@ -177,6 +177,7 @@ impl World {
 
             self.machines[node].disk.latency = CALM_DISK;
             self.resume(node);
+            self.resume_client(node);
             self.feed(node, Input::Condition(Fitness::default()));
 
             let drift = [-CALM_DRIFT_PPM, 0, CALM_DRIFT_PPM];

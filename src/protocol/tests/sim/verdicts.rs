@@ -272,6 +272,10 @@ pub(crate) fn acts_under_own_document(view: &View<'_>, fact: &Fact<'_>) -> Optio
 }
 
 /// Checks that an acting master always has unexpired promises from a majority, counting itself.
+///
+/// A supervisor that has missed an order cannot know that the voters have changed. Its children may
+/// therefore also rest on a majority of the voters before the last change, but of no earlier ones
+/// (R304).
 pub(crate) fn acting_is_promised(view: &View<'_>, fact: &Fact<'_>) -> Option<String> {
     if !matches!(fact, Fact::TimePassed | Fact::Began { .. }) {
         return None;
@@ -293,8 +297,10 @@ pub(crate) fn acting_is_promised(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
             }
             _ => history.is_majority_for(bound, node),
         };
+        let has_missed_order = machine.guard.children().is_some_and(|it| it.has_missed_order);
+        let has_former_majority = has_missed_order && history.was_majority_for(bound, node);
 
-        if !has_majority {
+        if !has_majority && !has_former_majority {
             let id = &machine.id;
             return Some(format!("{id} acts in {term:?} on the promises of {bound:b}"));
         }

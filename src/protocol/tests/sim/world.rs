@@ -276,7 +276,8 @@ impl World {
                 self.clear_crash(node);
             }
             Due::Orphaned { node, instance_id }
-                if self.machines[node].instance_id == instance_id =>
+                if self.machines[node].instance_id == instance_id
+                    && self.machines[node].delayed_orders.is_none() =>
             {
                 let machine = &mut self.machines[node];
                 machine.guard.orphan(self.now, &mut machine.draw);

@@ -119,8 +119,8 @@ pub(super) fn a_deaf_newcomer_wants_a_vote(mut stage: TestCluster) {
 /// voters. A promise is a voter's commitment not to elect another master for a time.
 ///
 /// An edit lengthens the promises, but only D and E give the longer ones. The master A then removes
-/// both from the voters, and its daemon is paused. B and C may elect a new master as soon as their
-/// short promises expire, so A's lease must end by then.
+/// E from the voters, and its daemon is paused. A and D are no majority of the four voters, so A's
+/// lease must end with the short promises of B and C.
 pub(super) fn long_promises_leave(mut stage: TestCluster) {
     const V: MemberRole = MemberRole::Voter;
     const O: MemberRole = MemberRole::Observer;
@@ -143,21 +143,18 @@ pub(super) fn long_promises_leave(mut stage: TestCluster) {
     stage.cut_one_way(A, C);
     stage.run_for(TICK * 4);
 
-    // Remove E and then D from the voters. B and C must get these edits, but no heartbeat, which
-    // would ask them for a longer promise. So leave their links cut, and deliver each edit to them
-    // directly.
-    for roles in [[V, V, V, V, O], [V, V, V, O, O]] {
-        let before = stage.disk(A).committed.revision;
-        stage.propose_roles(A, &roles);
-        stage.run_for(Duration::from_millis(5));
-        let document = stage.disk(A).accepted;
-        assert_ne!(document.revision, before, "the lease that b and c give is long enough");
-        for node in [B, C] {
-            let append = Append { term: stage.term(A), document: document.clone() };
-            stage.deliver(node, A, Message::Append(append));
-        }
-        stage.run_for(TICK);
+    // Remove E from the voters. B and C must get this edit, but no heartbeat, which would ask them
+    // for a longer promise. So leave their links cut, and deliver the edit to them directly.
+    let before = stage.disk(A).committed.revision;
+    stage.propose_roles(A, &[V, V, V, V, O]);
+    stage.run_for(Duration::from_millis(5));
+    let document = stage.disk(A).accepted;
+    assert_ne!(document.revision, before, "the lease that b and c give is long enough");
+    for node in [B, C] {
+        let append = Append { term: stage.term(A), document: document.clone() };
+        stage.deliver(node, A, Message::Append(append));
     }
+    stage.run_for(TICK);
 
     stage.pause(A);
     stage.run_for(SECOND * 8);

@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::program::Program;
 use super::runner::{Runner, RunnerFiles};
 use super::steps::Steps;
-use super::world::{Bus, Channel, Event, millis, seconds};
+use super::world::{Bus, Channel, Event, millis, seconds, time_of};
 use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
 use crate::tests::sim::clock::TrueTime;
@@ -59,6 +59,9 @@ pub(super) struct Host {
     pub(super) is_isolated: bool,
     /// Whether the machine stays off after a power cut, until an operator switches it on.
     pub(super) stays_off: bool,
+    /// The events for a runner that hangs, or `None` if the runner does not hang. Its supervisors
+    /// keep their last deadlines meanwhile.
+    runner_backlog: Option<Vec<Event>>,
     /// The time at which the init system will start each process, indexed by `Process`.
     starts: [Option<TrueTime>; 2],
     shutdown: Option<Shutdown>,
@@ -80,6 +83,7 @@ impl Host {
             is_replica_stalled: false,
             is_isolated: false,
             stays_off: false,
+            runner_backlog: None,
             starts: [None; 2],
             shutdown: None,
             wake: None,
@@ -99,6 +103,15 @@ impl Host {
     /// or damaged record counts as listing some.
     pub(super) fn has_recorded_steps(&self) -> bool {
         !matches!(&self.runner_files.record, FoundRecord::Intact(it) if it.steps.is_empty())
+    }
+
+    /// Returns whether a service's IP address is configured on this machine. The addresses of a
+    /// runner that hangs expire with the last lease that it knows.
+    pub(super) fn has_address(&self, now: TrueTime) -> bool {
+        let Some(runner) = &self.runner else { return false };
+        let has_expired = self.runner_backlog.is_some()
+            && runner.machine.lease().is_some_and(|lease| time_of(lease.latest_kill) <= now);
+        runner.has_address() && !has_expired
     }
 
     pub(super) fn is_shutting_down(&self) -> bool {
@@ -134,6 +147,24 @@ impl Host {
             let pause = bus.draw.skewed(millis(100), seconds(10));
             self.start_later(process, pause, bus);
         }
+    }
+
+    /// Makes the runner hang until `resume_runner` is called. Unlike the real daemon, the simulated
+    /// one neither wakes nor kills it.
+    pub(super) fn hang_runner(&mut self, bus: &mut Bus) {
+        if self.runner.is_some() {
+            bus.count("a hung runner");
+            self.runner_backlog.get_or_insert_default();
+        }
+    }
+
+    /// Lets a hung runner continue. It handles the delayed events one after another, and may act on
+    /// each before it sees the next.
+    pub(super) fn resume_runner(&mut self, bus: &mut Bus) {
+        for event in self.runner_backlog.take().unwrap_or_default() {
+            self.handle_event(event, bus);
+        }
+        self.settle(bus);
     }
 
     /// Kills the daemon, the runner and the step supervisors, so that no process is left to stop
@@ -178,6 +209,7 @@ impl Host {
     fn end_runner(&mut self, bus: &mut Bus) -> bool {
         let Some(runner) = self.runner.take() else { return false };
         bus.trace(self.index, format_args!("runner ends"));
+        self.runner_backlog = None;
         self.steps.orphan(bus.now);
 
         if let Some(instance_id) = runner.connection {
@@ -189,6 +221,12 @@ impl Host {
     /// Delivers `event` to its process. Stale events, such as those for a process that has exited,
     /// are dropped.
     pub(super) fn handle_event(&mut self, event: Event, bus: &mut Bus) {
+        if let Some(backlog) = &mut self.runner_backlog
+            && matches!(event, Event::ToRunner { .. } | Event::FileDone { .. })
+        {
+            return backlog.push(event);
+        }
+
         match (event, &mut self.daemon, &mut self.runner) {
             (Event::Wake, _, _) if self.wake != Some(bus.now) => return,
             (Event::Wake, _, _) => self.wake = None,
@@ -225,12 +263,16 @@ impl Host {
 
         let have_steps_changed = self.steps.advance(bus.now);
         if let Some(runner) = &mut self.runner {
+            runner.is_due |= have_steps_changed;
+        }
+        if let Some(runner) = &mut self.runner
+            && self.runner_backlog.is_none()
+        {
             if runner.wants_connection()
                 && let Some(daemon) = &mut self.daemon
             {
                 runner.connection = daemon.attach(bus);
             }
-            runner.is_due |= have_steps_changed;
             runner.settle(&mut self.steps, &self.runner_files, bus);
         }
 
@@ -246,11 +288,12 @@ impl Host {
     /// Does nothing if a wake-up is already queued for that time or earlier.
     fn schedule_wake(&mut self, bus: &mut Bus) {
         let must_signal = self.shutdown.as_ref().is_some_and(|shutdown| !shutdown.is_signalled);
+        let runner = if self.runner_backlog.is_none() { self.runner.as_ref() } else { None };
         let deadlines = [
             must_signal.then_some(bus.now),
             self.steps.next_wake(),
             self.daemon.as_ref().and_then(Daemon::next_wake),
-            self.runner.as_ref().and_then(|runner| runner.wake),
+            runner.and_then(|runner| runner.wake),
             self.program.as_ref().and_then(|program| program.paused_until),
         ];
         let Some(earliest) = deadlines.into_iter().chain(self.starts).flatten().min() else {

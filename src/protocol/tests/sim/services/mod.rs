@@ -16,8 +16,8 @@
 //!                               └── program   a `master` hook, or `quorate run`
 //! ```
 //!
-//! Clocks, the daemon's disk and membership do not fail here. The election simulator covers those
-//! faults.
+//! Clocks and the daemon's disk do not fail here. The election simulator covers those faults. Only
+//! the runs of `edits` change the voters and the timing.
 //!
 //! - `tests/tools/sim/sweep 1..100001 --services` runs many seeds.
 //! - `SERVICE_SEEDS=7..8 cargo test sim::services::every_seed -- --nocapture` traces one seed.
@@ -37,6 +37,7 @@ mod oracles;
 mod availability;
 mod renames;
 mod handovers;
+mod edits;
 mod workers;
 
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ const MUTANT_SEEDS: Range<u64> = 1..3001;
 /// first, which saves the search.
 const RECORDED_SEEDS: [(RunnerRule, u64); 6] = [
     (RunnerRule::Confirmation, 89),
-    (RunnerRule::ConfirmationOnce, 68),
+    (RunnerRule::ConfirmationOnce, 204),
     (RunnerRule::FailedRunLasts, 127),
     (RunnerRule::FailedRunIsStored, 673),
     (RunnerRule::RetryAfterSlowStart, 192),
@@ -67,7 +68,7 @@ const RECORDED_SEEDS: [(RunnerRule, u64); 6] = [
 
 /// The names of counted events that must each occur in at least one seed. Otherwise the test could
 /// pass without ever exercising these cases.
-const EXPECTED: [&str; 18] = [
+const EXPECTED: [&str; 19] = [
     "a call-off",
     "a confirmation",
     "a correction",
@@ -75,6 +76,7 @@ const EXPECTED: [&str; 18] = [
     "a fence",
     "a finished job",
     "a holder that leads again",
+    "a hung runner",
     "a lost record",
     "a move that interrupts no service",
     "a reboot",

@@ -11,7 +11,6 @@ use core::time::Duration;
 
 use super::daemon::Daemon;
 use super::host::Host;
-use super::runner::Runner;
 use super::scenario::Scenario;
 use super::steps::{RESOURCES, Resource};
 use super::world::{Bus, NODES, millis, seconds};
@@ -117,8 +116,7 @@ impl Oracles {
 
         self.check_new_starts(hosts, scenario, bus)?;
 
-        let with_address =
-            hosts.iter().filter(|host| host.runner.as_ref().is_some_and(Runner::has_address));
+        let with_address = hosts.iter().filter(|host| host.has_address(bus.now));
         if with_address.count() > 1 {
             return Err("never twice: two nodes have the address".into());
         }

@@ -8,6 +8,7 @@ use super::program::ProgramKind;
 use super::steps::{QUICK, REPLICATE};
 use super::world::{NODES, millis, seconds};
 use crate::membership::{Failback, MemberRole, Policy};
+use crate::mutant::Rule;
 use crate::runner::definition::{Definition, START_TIMEOUT, ScriptStep, Step};
 use crate::tests::sim::configs::Settings;
 use crate::tests::sim::random::Draw;
@@ -52,6 +53,8 @@ pub(super) struct Plan {
     pub(super) web_needs_disk: bool,
     /// Whether the `disk` service has an IP address.
     pub(super) has_address: bool,
+    /// The rule of the election that is disabled for a mutation test, if any.
+    pub(super) missing: Option<Rule>,
 }
 
 impl Plan {
@@ -74,6 +77,7 @@ impl Plan {
             has_backup: false,
             web_needs_disk: false,
             has_address: false,
+            missing: None,
         }
     }
 

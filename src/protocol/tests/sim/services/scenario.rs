@@ -5,7 +5,7 @@
 //! - In half of the attended seeds, no lease is ever lost. Operators move mastership, restart
 //!   processes and reboot machines, stops fail, and services break, one at a time. In these seeds a
 //!   service must never be on two machines.
-//! - In the other half, processes are also killed and machines isolated, at any time.
+//! - In the other half, processes are also killed or hang, and machines are isolated, at any time.
 //! - An *unattended* seed has no operator. Its faults follow a [`Schedule`].
 
 use core::time::Duration;
@@ -56,6 +56,8 @@ enum Repair {
     Heartbeats,
     /// The runner on this node can write its record of started steps to disk again.
     Disk(usize),
+    /// The hung runner of this node continues.
+    Runner(usize),
     /// The machine is switched on.
     Power(usize),
     /// An operator stops the master's unit during maintenance.
@@ -138,11 +140,13 @@ enum Fault {
     FailingFence,
     /// Both processes are restarted in an orderly way, even if other faults are pending.
     Restart,
+    /// The runner hangs, so that its supervisors get their orders late.
+    HungRunner,
 }
 
 /// The faults to choose from. The trace shows the index of the chosen entry. Changing this list
 /// changes the runs of the seeds.
-const FAULTS: [Fault; 10] = [
+const FAULTS: [Fault; 11] = [
     Fault::Kill(Process::Daemon),
     Fault::Kill(Process::Runner),
     Fault::KillAll,
@@ -153,6 +157,7 @@ const FAULTS: [Fault; 10] = [
     Fault::ReadOnlyRecord,
     Fault::FailingFence,
     Fault::Restart,
+    Fault::HungRunner,
 ];
 
 /// A misspelled `stop` command in the service file of one node.
@@ -467,6 +472,10 @@ impl Scenario {
             }
             Fault::FailingFence => host.daemon_files.does_fence_fail = true,
             Fault::Restart => host.shut_down(&stop_order(bus), Afterwards::Restart),
+            Fault::HungRunner => {
+                host.hang_runner(bus);
+                self.repair_in(duration, Repair::Runner(host.index), bus);
+            }
         }
     }
 
@@ -487,6 +496,7 @@ impl Scenario {
             }
             Repair::Heartbeats => {}
             Repair::Disk(node) => hosts[node].runner_files.is_read_only = false,
+            Repair::Runner(node) => hosts[node].resume_runner(bus),
             Repair::Power(node) if hosts[node].is_off() => hosts[node].boot(Duration::ZERO, bus),
             Repair::Power(node) => hosts[node].stays_off = false,
             Repair::StopByHand => self.stop_by_hand(hosts),

@@ -44,12 +44,14 @@ use std::sync::Arc;
 
 use super::plan::Plan;
 use super::world::{Bus, Channel, Event, NODES, millis, seconds, time_of};
+use crate::durable::Document;
 use crate::effects::{ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason};
 use crate::fitness::Unfitness;
 use crate::holders::{CleanupNeed, HolderRecord, HolderReports};
 use crate::lease_holders::{ActivationGate, HolderId, LeaseHolders, LeaseSpan, StopTime};
 use crate::membership::Override;
 use crate::message::{Envelope, Message};
+use crate::mutant::Rule;
 use crate::node::Node;
 use crate::runner::knowledge;
 use crate::runner::messages::{RunnerReport, Situation};
@@ -91,6 +93,8 @@ pub(super) struct DaemonFiles {
     services: Vec<Label>,
     /// Whether the node ended its last term as master because a hook or a program kept failing.
     has_given_up: bool,
+    /// The rule of the election that is disabled, if any.
+    missing: Option<Rule>,
 }
 
 impl DaemonFiles {
@@ -109,6 +113,7 @@ impl DaemonFiles {
             has_cleanup_marker: false,
             services: plan.services(index).keys().map(|name| name.as_str().into()).collect(),
             has_given_up: false,
+            missing: plan.missing,
         }
     }
 }
@@ -243,6 +248,9 @@ impl Daemon {
         if files.position.is_some() {
             node = node.with_position_command();
         }
+        if let Some(rule) = files.missing {
+            node = node.without(rule);
+        }
         let seen = NodeSnapshot {
             committed: node.committed().position,
             record: committed_record(&node),
@@ -354,10 +362,20 @@ impl Daemon {
         let config = Arc::make_mut(&mut document.config);
         config.election.is_automatic = true;
         config.maintenance = (!self.is_in_maintenance()).then(Override::default);
+        self.propose(&document, files, bus);
+    }
 
+    /// Returns the committed cluster.yaml.
+    pub(super) fn committed(&self) -> &Document {
+        self.node.committed()
+    }
+
+    /// Proposes `document` as the next revision of cluster.yaml.
+    pub(super) fn propose(&mut self, document: &Document, files: &mut DaemonFiles, bus: &mut Bus) {
         // Carry over the attachment of cluster.yaml, which lists the nodes that may still hold
         // resources.
-        let document = configs::attach(&document, current.attached());
+        let current = self.node.committed();
+        let document = configs::attach(document, current.attached());
         self.ask(ClientRequest::Propose { revision: current.revision, document }, files, bus);
     }
 
