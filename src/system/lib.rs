@@ -19,6 +19,7 @@ pub mod journal;
 pub mod neighbours;
 mod netlink;
 pub mod kill;
+pub mod kill_pipe;
 pub mod peer_credentials;
 pub mod pidfd;
 pub mod poll;
