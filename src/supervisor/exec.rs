@@ -3,6 +3,8 @@
 //!
 //! The launcher arranges to be killed when the supervisor dies, and sets up the process group. It
 //! then checks the clocks once more (F37), and executes CMD if the start deadline has not passed.
+//! The supervisor sends that deadline only when it has armed a [`KillPipe`], which extends the kill
+//! to CMD's process group.
 //!
 //! The start deadline comes from the master's lease. On a busy machine, it can pass while the
 //! launcher is still starting, although the lease has been renewed meanwhile. A launcher that is
@@ -28,6 +30,7 @@ use quorate_config::wire::run_session::MomentReport;
 use quorate_protocol::types::Moment;
 use quorate_system::account::Account;
 use quorate_system::journal;
+use quorate_system::kill_pipe::KillPipe;
 use quorate_system::procfs::Process;
 use rustix::fs::Mode;
 use rustix::process::{
@@ -78,15 +81,6 @@ pub(super) struct LauncherConnection {
 }
 
 impl LauncherConnection {
-    /// Creates the connection to a launcher, the helper process that executes a program. Queues the
-    /// first message, which carries the start deadline `until` and the program's standard input.
-    /// Returns both ends of the connection, the launcher's end last.
-    fn open(until: Moment, stdin: OwnedFd) -> io::Result<(Self, OwnedFd)> {
-        let (channel, theirs) = Channel::to_child()?;
-        channel.send_with_fd(&MomentReport::from(until), stdin.as_fd())?;
-        Ok((Self { channel: Some(channel), has_begun: false, is_too_late: false }, theirs))
-    }
-
     /// Reads the launcher's reports. If the launcher has missed its start deadline, sends `until`
     /// as the new deadline. If `until` is `None`, nothing is sent, and the launcher keeps waiting.
     pub(super) fn renew_deadline(&mut self, until: Option<Moment>) {
@@ -144,8 +138,17 @@ impl ExecEnvironment<'_> {
     }
 }
 
+/// A launcher that has been started, and has received its start deadline.
+pub(super) struct Launched {
+    /// The launcher, which becomes CMD's main process.
+    pub(super) main: Pid,
+    pub(super) start: LauncherConnection,
+    /// Kills the process group that `main` leads if the supervisor dies.
+    pub(super) kill_pipe: KillPipe,
+}
+
 /// Starts a launcher: a helper process that executes `cmd` only if the deadline `until` has not
-/// passed. Returns the launcher's process id and the connection to it.
+/// passed.
 ///
 /// `cmd` joins the process group `group`, or gets a new group if `group` is `None`.
 pub(super) fn start(
@@ -154,17 +157,31 @@ pub(super) fn start(
     group: Option<i32>,
     stdin: OwnedFd,
     environment: &ExecEnvironment<'_>,
-) -> io::Result<(Pid, LauncherConnection)> {
+) -> io::Result<Launched> {
     // The group id zero asks the launcher to create a new group.
     let place = group.unwrap_or(0).to_string();
-    let (connection, theirs) = LauncherConnection::open(until, stdin)?;
 
-    let child = launcher_command(until, &place, environment.score, ChildLimits::default())
-        .args(cmd)
-        .envs(environment.pairs())
-        .stdin(Stdio::from(theirs))
-        .spawn()?;
-    Ok((Pid::from_child(&child), connection))
+    let mut command = launcher_command(until, &place, environment.score, ChildLimits::default());
+    command.args(cmd).envs(environment.pairs());
+    launch(command, until, stdin)
+}
+
+/// Spawns the launcher `command`, and sends it the start deadline `until` and CMD's standard input.
+fn launch(mut command: Command, until: Moment, stdin: OwnedFd) -> io::Result<Launched> {
+    // `command` keeps the launcher's end open, so the message below can be sent even if the
+    // launcher has already failed. The launcher's own exit then reports the failure.
+    let (channel, theirs) = Channel::to_child()?;
+    let main = Pid::from_child(&command.stdin(Stdio::from(theirs)).spawn()?);
+
+    // The launcher waits for the message, so CMD cannot fork before the pipe is armed. After an
+    // error, the launcher finds the channel closed, and exits.
+    let kill_pipe = KillPipe::arm(main).map_err(|error| {
+        io::Error::other(format!("cannot make the program die with its supervisor: {error}"))
+    })?;
+    channel.send_with_fd(&MomentReport::from(until), stdin.as_fd())?;
+
+    let start = LauncherConnection { channel: Some(channel), has_begun: false, is_too_late: false };
+    Ok(Launched { main, start, kill_pipe })
 }
 
 /// Returns the process group of this process. The user's command has to join that group to read
@@ -228,19 +245,18 @@ pub(super) fn start_hook(
     cmd: &[String],
     until: Moment,
     setup: HookSetup<'_>,
-) -> io::Result<(Pid, LauncherConnection)> {
+) -> io::Result<Launched> {
     let [stdout, stderr] = setup.output;
-    let (connection, theirs) = LauncherConnection::open(until, setup.stdin)?;
 
-    let child = launcher_command(until, APART, setup.environment.score, ChildLimits::default())
+    let mut command =
+        launcher_command(until, APART, setup.environment.score, ChildLimits::default());
+    command
         .args(cmd)
         .env_clear()
         .envs(setup.environment.pairs())
-        .stdin(Stdio::from(theirs))
         .stdout(Stdio::from(stdout))
-        .stderr(Stdio::from(stderr))
-        .spawn()?;
-    Ok((Pid::from_child(&child), connection))
+        .stderr(Stdio::from(stderr));
+    launch(command, until, setup.stdin)
 }
 
 /// The entry point of the launcher. Executes CMD, and returns an exit code only if that fails.
@@ -404,7 +420,7 @@ impl<'a> ExecPlan<'a> {
             !crate::now().may_have_reached(self.until)
         } else {
             let Ok((until, stdin)) = channel.receive_with_fd() else {
-                return fail("this internal command is started only by `quorate run`", FAILED);
+                return fail("the supervisor has not permitted the start", FAILED);
             };
             command.stdin(Stdio::from(stdin));
             await_start_permission(channel, until)

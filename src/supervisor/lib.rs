@@ -18,8 +18,8 @@
 //!   that group, and then leaves the group.
 //! - If the client dies, its connection to the supervisor closes, and the supervisor kills CMD. The
 //!   client's death also resumes a stopped supervisor.
-//! - If the supervisor dies, the kernel kills CMD. CMD's descendants are reparented to the client,
-//!   which kills them.
+//! - If the supervisor dies, the kernel kills CMD and the process group that CMD leads. CMD's other
+//!   descendants are reparented to the client, which kills them.
 //! - If the supervisor hangs, the client kills it at the kill deadline.
 //! - If no message arrives, the supervisor terminates CMD at the last deadline that it was given.
 //!   The deadline counts as reached when either the boot clock or the raw monotonic clock reaches

@@ -12,12 +12,13 @@ use std::time::Duration;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
+use quorate_system::kill_pipe::KillPipe;
 use rustix::event::{PollFd, PollFlags};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
-use crate::exec::{self, ExecEnvironment, LauncherConnection};
+use crate::exec::{self, ExecEnvironment, Launched, LauncherConnection};
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
 use crate::run_messages::{RunCommand, RunReport};
@@ -55,6 +56,8 @@ struct RunSupervisor<'a> {
     main: Pid,
     /// The connection to the launcher that executes CMD.
     start: LauncherConnection,
+    /// Kills CMD's process group if this process dies. At an orderly exit, the group is empty.
+    _kill_pipe: KillPipe,
     /// Whether the client has closed the channel.
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
@@ -128,7 +131,8 @@ impl<'a> RunSupervisor<'a> {
         let exec_environment =
             ExecEnvironment { environment: &environment, score: base.score.as_deref() };
         let planned_exit_from = crate::now().after(planned_exit_after);
-        let (main, start) = exec::start(cmd, until, group, stdin, &exec_environment)?;
+        let Launched { main, start, kill_pipe } =
+            exec::start(cmd, until, group, stdin, &exec_environment)?;
 
         // Move the supervisor out of the control group, so that it can kill the group without
         // killing itself. If the move fails, the supervisor will instead kill the supervised
@@ -147,6 +151,7 @@ impl<'a> RunSupervisor<'a> {
             backoff: KillBackoff::default(),
             main,
             start,
+            _kill_pipe: kill_pipe,
             client_is_gone: false,
             main_has_ended: false,
             planned_exit_from,

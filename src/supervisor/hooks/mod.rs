@@ -686,7 +686,13 @@ impl<'a> HookSupervisor<'a> {
         }
 
         match Run::begin(spec, until, self.base.score.as_deref()) {
-            Ok(run) => {
+            Ok(mut run) => {
+                // Only work for the master role must end if this process dies. The children of a
+                // cleanup had better finish theirs.
+                if !self.is_in_stage(Stage::Armed) {
+                    run.spare_group();
+                }
+
                 // On a node that is not master, the supervisor and the daemon exchange heartbeats
                 // only while a hook runs. Start that exchange for this hook.
                 if self.grant.is_none() {

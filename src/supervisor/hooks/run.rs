@@ -7,10 +7,11 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use quorate_protocol::types::Moment;
+use quorate_system::kill_pipe::KillPipe;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
-use crate::exec::{self, ExecEnvironment, HookSetup, LauncherConnection};
+use crate::exec::{self, ExecEnvironment, HookSetup, Launched, LauncherConnection};
 use crate::hooks::messages::{HookExit, HookReport, HookSpec};
 use crate::hooks::output::{Lines, Output};
 use crate::process_tree::ProcessTree;
@@ -23,6 +24,8 @@ pub(super) struct Run {
     main: Pid,
     /// The connection to the launcher that executes the hook.
     start: LauncherConnection,
+    /// Kills the hook's process group if the supervisor dies. It is `None` after `spare_group`.
+    kill_pipe: Option<KillPipe>,
     began: Moment,
     /// The time at which the hook's timeout expires.
     timeout: Moment,
@@ -53,12 +56,13 @@ impl Run {
 
         let environment = ExecEnvironment { environment: &spec.environment, score };
         let setup = HookSetup { environment, stdin: OwnedFd::from(stdin), output };
-        let (main, start) = exec::start_hook(&spec.cmd, until, setup)?;
+        let Launched { main, start, kill_pipe } = exec::start_hook(&spec.cmd, until, setup)?;
 
         Ok(Self {
             id: spec.id,
             main,
             start,
+            kill_pipe: Some(kill_pipe),
             began,
             timeout: began.after(Duration::from_millis(spec.timeout_ms)),
             output: Output::new(reader)?,
@@ -67,6 +71,13 @@ impl Run {
             is_reaped: false,
             spares_others: spec.spares_others,
         })
+    }
+
+    /// Lets the hook's process group, apart from its main process, outlive the supervisor.
+    pub(super) fn spare_group(&mut self) {
+        if let Some(kill_pipe) = self.kill_pipe.take() {
+            kill_pipe.disarm();
+        }
     }
 
     /// Sends `until` to the hook's launcher as a new start deadline, if the launcher has missed the
@@ -173,6 +184,9 @@ impl Run {
         mut self,
         report: impl FnMut(&HookReport) -> bool,
     ) -> (HookReport, Output) {
+        // Any process that is left has been allowed to stay, such as a server that a `start`
+        // command has started.
+        self.spare_group();
         self.forward_output(true, report);
 
         let began = self.began;

@@ -64,9 +64,10 @@ fn await_recorded(node: &Node, pid: i32) {
     });
 }
 
-/// Kills all processes of quorate on a single node, and restarts the daemon when the program's
-/// process group has no recorded process left. The group then runs `script` under the command
-/// `launcher`. The script gets the shared log as `$1`, has to append to it, and holds a lock on it.
+/// Kills all processes of quorate on a single node, and restarts the daemon when a process group that
+/// the program has created has no recorded process left. The group then runs `script` under the
+/// command `launcher`. The script gets the shared log as `$1`, has to append to it, and holds a lock
+/// on it.
 fn restart_beside_unrecorded(launcher: &str, script: &str) -> Option<RunCluster> {
     let prefix = uncontained()?;
     let mut stage = RunCluster::of(1);
@@ -75,9 +76,11 @@ fn restart_beside_unrecorded(launcher: &str, script: &str) -> Option<RunCluster>
         "exec 9>> $0; flock 9
         (while [ -e $0.pid ] || [ ! -e $0.sh ]; do [ -e $0 ] || exit; sleep 0.05; done
         {launcher} sh $0.sh $0 &) &
-        echo $! > $0.pid; echo 1 >> $0; wait"
+        echo $$ > $0.pid; echo 1 >> $0; wait"
     );
-    let client = start(&stage, &prefix, "alpha", &[], &["sh", "-c", &program, &shared]);
+    // The kernel would kill the group of the first process together with the supervisor.
+    let cmd = ["sh", "-c", "setsid sh -c \"$0\" \"$1\" & wait", &program, &shared];
+    let client = start(&stage, &prefix, "alpha", &[], &cmd);
     let last_recorded = await_writer(&stage);
     await_recorded(&stage.cluster.nodes[0], last_recorded);
     kill_all(&mut stage, &client);
@@ -318,8 +321,9 @@ fn a_node_still_votes_after_its_client_is_killed_even_if_processes_are_hidden() 
     stage.cluster.await_settled_on(next, &[&master]);
 }
 
-/// The program keeps forking and exiting, so each of its PIDs exists only briefly. It is killed
-/// through its process group.
+/// The program keeps forking and exiting, so each of its PIDs exists only briefly. The daemon
+/// kills it through its process group. That group is not the one of the first process, which the
+/// kernel kills.
 #[test]
 fn a_program_that_keeps_forking_and_exiting_is_dead_before_the_next_master_acts() {
     let Some(prefix) = uncontained() else { return };
@@ -328,7 +332,8 @@ fn a_program_that_keeps_forking_and_exiting_is_dead_before_the_next_master_acts(
 
     let script = stage.cluster.place().join("acts.sh");
     let shared = stage.shared();
-    let cmd = ["sh", script.to_str().unwrap(), shared.to_str().unwrap()];
+    let apart = "setsid sh \"$0\" \"$@\" & wait";
+    let cmd = ["sh", "-c", apart, script.to_str().unwrap(), shared.to_str().unwrap()];
     let clients: Vec<_> = ["alpha", "bravo", "charlie"]
         .iter()
         .map(|node| {

@@ -7,6 +7,7 @@ pub(crate) mod hidden_programs;
 pub(crate) mod many_programs;
 pub(crate) mod pid_namespace;
 pub(crate) mod prestart;
+pub(crate) mod process_group;
 pub(crate) mod run;
 pub(crate) mod terminal;
 pub(crate) mod unkillable;

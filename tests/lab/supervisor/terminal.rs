@@ -115,6 +115,21 @@ fn assert_interrupted(stage: &RunCluster, actions: &str, shell_script: &str) {
     assert!(outcome.stdout.contains("interrupted"), "{}", outcome.stdout);
 }
 
+/// A shell without job control shares its process group with the client and the program. The kernel
+/// must not kill that group, whether the supervisor exits or is killed.
+#[test]
+fn the_shell_of_a_terminal_outlives_the_supervisor() {
+    let Some(_) = python() else { return };
+    let mut stage = RunCluster::of(1);
+    let shell = ["sh", "-c", "\"$@\"; echo exited with $?.", "sh"];
+    stage.cluster.node("alpha").prefix = shell.map(str::to_owned).to_vec();
+
+    for (shell_script, code) in [("exit 5", 5), ("sleep 600 & kill -KILL $PPID; wait", 125)] {
+        let outcome = run_at_a_terminal(&stage, &[], &format!("<with {code}."), shell_script);
+        assert_eq!(outcome.code, 0, "{}{}", outcome.stdout, outcome.stderr);
+    }
+}
+
 /// The action `^28` types the quit key, which sends SIGQUIT.
 #[test]
 fn the_quit_key_ends_the_program_and_the_client_even_with_restart() {
