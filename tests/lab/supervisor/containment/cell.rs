@@ -19,7 +19,8 @@
 //! | `Service` | the test | the daemon, whose service runner acts as the client |
 //! | any other | the test | the test, which keeps it in `clients` |
 //!
-//! A killed daemon is restarted by whatever started it. Frozen processes stay frozen.
+//! A killed daemon is restarted by whatever started it, except in `Failure::KillWithoutRestart`.
+//! Frozen processes stay frozen.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -31,7 +32,7 @@ use rustix::net::sockopt::socket_peercred;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use super::platforms::{move_in, start_services, words};
-use super::table::{Failure, PROGRAMS_SH, Platform, Victim};
+use super::table::{ALL_VICTIMS, Failure, PROGRAMS_SH, Platform, Victim};
 use crate::lab::contrib::recipes::inits::Machine;
 use crate::lab::support::network::Network;
 use crate::support::cluster::{acting, loopback_addresses};
@@ -187,7 +188,10 @@ impl Cell {
                         chown(&node.home, Some(NOBODY), Some(NOBODY)).unwrap();
                     }
                 }
-                if failure.hits(Victim::Guard) {
+                if failure == Failure::KillWithoutRestart {
+                    // Only the next daemon kills what a finished hook has left running.
+                    add_hooks(&mut nodes[ALPHA], "exits");
+                } else if failure.hits(Victim::Guard) {
                     add_hooks(&mut nodes[ALPHA], program);
                 }
                 if let Platform::Init(init) = platform {
@@ -336,14 +340,15 @@ impl Cell {
             (Failure::Isolate, _) => self.network.as_ref().unwrap().isolate(ALPHA),
             (Failure::NoMemory, _) => {
                 self.deny_memory([Victim::Client, Victim::Supervisor]);
-                self.kill(&[Victim::Daemon]);
+                self.kill_and_restart(&[Victim::Daemon]);
             }
             (Failure::Kill(victims), _)
                 if victims.contains(&Victim::Daemon) && victims.contains(&Victim::Guard) =>
             {
                 self.kill_and_restart_in_time(victims);
             }
-            (Failure::Kill(victims), _) => self.kill(victims),
+            (Failure::Kill(victims), _) => self.kill_and_restart(victims),
+            (Failure::KillWithoutRestart, _) => self.kill(&ALL_VICTIMS),
             (Failure::Freeze(victims), _) => drop(self.freeze(victims)),
         }
     }
@@ -378,7 +383,7 @@ impl Cell {
         fs::set_permissions(&ran, Permissions::from_mode(0o666)).unwrap();
 
         others.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
-        self.kill(victims);
+        self.kill_and_restart(victims);
         eventually("the hook `backup` runs", || fs::read(&ran).ok().filter(Vec::is_empty));
         others.iter().for_each(|pid| kill_process(*pid, Signal::CONT).unwrap());
     }
@@ -390,9 +395,18 @@ impl Cell {
         pids
     }
 
-    /// Kills `victims`, and restarts the daemon if it is among them. All victims are stopped first,
-    /// so that no victim can react to the death of another.
-    fn kill(&mut self, victims: &[Victim]) {
+    /// Kills `victims`, and restarts the daemon if it is among them.
+    fn kill_and_restart(&mut self, victims: &[Victim]) {
+        self.kill(victims);
+        if victims.contains(&Victim::Daemon) && self.machine.is_none() {
+            // The daemon is already killed, so give it only the harmless SIGCONT.
+            self.restart_daemon(Signal::CONT);
+        }
+    }
+
+    /// Kills `victims`. All victims are stopped first, so that no victim can react to the death of
+    /// another.
+    fn kill(&self, victims: &[Victim]) {
         let pids = self.freeze(victims);
         // Kill in reverse order, children before parents. If a parent died first, the kernel would
         // resume its stopped children, because their process group would be orphaned.
@@ -405,11 +419,6 @@ impl Cell {
             // got SIGSTOP, so it cannot reap the dead client. The container's PID 1 cannot exit
             // while that zombie exists.
             self.clients[ALPHA].signal(Signal::KILL);
-        }
-
-        if victims.contains(&Victim::Daemon) && self.machine.is_none() {
-            // The daemon is already killed, so give it only the harmless SIGCONT.
-            self.restart_daemon(Signal::CONT);
         }
     }
 

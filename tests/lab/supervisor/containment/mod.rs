@@ -20,7 +20,7 @@ use std::sync::Mutex;
 use crate::support::load::{Weight, await_room};
 use cell::Cell;
 pub(crate) use platforms::AS_NOBODY;
-use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};
+use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform, has_cell};
 
 use crate::support::skipping::{NO_CELLS, skip};
 
@@ -53,9 +53,7 @@ impl Case {
                 for (platform_name, platform) in PLATFORMS {
                     let names = [platform_name, program, failure_name];
                     let has = |name: &str| name == "all" || names.contains(&name.trim());
-                    // The program `changes` switches to another user, which requires root.
-                    let exists = program != "changes" || !platform.is_unprivileged();
-                    if exists && chosen.split(',').all(has) {
+                    if has_cell(platform, program, failure) && chosen.split(',').all(has) {
                         cases.push(Self { names, platform, failure });
                     }
                 }
@@ -122,6 +120,11 @@ fn without_control_groups_the_restarted_daemon_kills_processes_left_by_hooks() {
         "no control group",
         &["forgets, kill daemon and guard", "forks, kill daemon and guard"],
     );
+}
+
+#[test]
+fn without_a_restart_no_wrapped_program_outlives_its_mastership() {
+    assert_contained("ordinary user", &["wraps, kill all without restart"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The three dimensions of the containment matrix: platforms, test programs and failures.
 
-use Failure::{Freeze, Isolate, Kill, NoMemory, Stop, Transfer};
+use Failure::{Freeze, Isolate, Kill, KillWithoutRestart, NoMemory, Stop, Transfer};
 use Victim::{Client, Daemon, Guard, Supervisor};
 
 /// The environment in which the daemon and the `quorate run` client run.
@@ -56,6 +56,7 @@ pub(super) const PLATFORMS: [(&str, Platform); 14] = [
 /// |---|---|
 /// | `obeys` | exits on SIGTERM |
 /// | `ignores` | ignores SIGTERM, as all of the following do |
+/// | `wraps` | runs `ignores` as a child, without `exec` |
 /// | `leaves` | leaves a child behind in a separate session |
 /// | `forgets` | starts a child in a separate session with a cleared environment |
 /// | `names` | starts a child whose name has brackets, spaces and invalid UTF-8 |
@@ -63,8 +64,9 @@ pub(super) const PLATFORMS: [(&str, Platform); 14] = [
 /// | `forks` | starts a chain of processes, each of which forks and exits |
 /// | `holds` | holds a file lock |
 /// | `changes` | starts a child as another user |
-pub(super) const PROGRAMS: [&str; 9] =
-    ["obeys", "ignores", "leaves", "forgets", "names", "stops", "forks", "holds", "changes"];
+pub(super) const PROGRAMS: [&str; 10] = [
+    "obeys", "ignores", "wraps", "leaves", "forgets", "names", "stops", "forks", "holds", "changes",
+];
 
 /// The shell script that implements the test programs. Its arguments are the shared log, a private
 /// directory, and the name of the program.
@@ -72,8 +74,9 @@ pub(super) const PROGRAMS: [&str; 9] =
 /// Each program shows that it is running by creating the file `acts` in the private directory. If
 /// it has several processes, the one that is hardest to kill creates the file.
 ///
-/// Four of the script's cases are not test programs:
+/// Five of the script's cases are not test programs:
 /// - `hook` is the `master` hook, and starts the program `$4` in the background;
+/// - `exits` replaces that program if the hook must leave nothing behind;
 /// - `backup` is the `backup` hook;
 /// - `recalls` is the child of `forgets`;
 /// - `hops` is the child of `forks`.
@@ -84,8 +87,10 @@ act() { : > "$own/acts"; write; }
 [ "$3" = obeys ] || [ "$3" = hook ] || trap '' TERM HUP INT
 case $3 in
 hook) sh "$0" "$log" "$own" "$4" > /dev/null 2>&1 & ;;
+exits) : > "$own/acts" ;;
 backup) : > "$own/ran" ;;
 obeys | ignores) act ;;
+wraps) sh "$0" "$log" "$own" ignores; exit ;;
 leaves) (setsid sh "$0" "$log" "$own" ignores &); exec sleep 600 ;;
 forgets) setsid env -i PATH="$PATH" sh "$0" "$log" "$own" recalls "$QUORATE_TERM" &
     case $own in *.run.d) wait ;; esac ;;
@@ -114,6 +119,9 @@ pub(super) enum Victim {
     Guard,
 }
 
+/// All victims, each after its parent.
+pub(super) const ALL_VICTIMS: [Victim; 4] = [Daemon, Client, Supervisor, Guard];
+
 /// The failure that is injected on the master.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Failure {
@@ -128,12 +136,14 @@ pub(super) enum Failure {
     NoMemory,
     /// These processes get SIGKILL at the same time.
     Kill(&'static [Victim]),
+    /// All four processes get SIGKILL at the same time, and the daemon is not restarted.
+    KillWithoutRestart,
     /// These processes get SIGSTOP.
     Freeze(&'static [Victim]),
 }
 
 /// All failures, each with the name by which a test selects it.
-pub(super) const FAILURES: [(&str, Failure); 20] = [
+pub(super) const FAILURES: [(&str, Failure); 21] = [
     ("transfer", Transfer),
     ("stop", Stop),
     ("isolate", Isolate),
@@ -148,12 +158,13 @@ pub(super) const FAILURES: [(&str, Failure); 20] = [
     ("kill client and supervisor", Kill(&[Client, Supervisor])),
     ("kill client and guard", Kill(&[Client, Guard])),
     ("kill supervisor and guard", Kill(&[Supervisor, Guard])),
-    ("kill all", Kill(&[Daemon, Client, Supervisor, Guard])),
+    ("kill all", Kill(&ALL_VICTIMS)),
+    ("kill all without restart", KillWithoutRestart),
     ("freeze daemon", Freeze(&[Daemon])),
     ("freeze client", Freeze(&[Client])),
     ("freeze supervisor", Freeze(&[Supervisor])),
     ("freeze guard", Freeze(&[Guard])),
-    ("freeze all", Freeze(&[Daemon, Client, Supervisor, Guard])),
+    ("freeze all", Freeze(&ALL_VICTIMS)),
 ];
 
 impl Failure {
@@ -161,8 +172,23 @@ impl Failure {
     pub(super) fn hits(self, victim: Victim) -> bool {
         match self {
             Transfer => false,
+            KillWithoutRestart => true,
             Stop | Isolate | NoMemory => victim == Daemon,
             Kill(victims) | Freeze(victims) => victims.contains(&victim),
         }
     }
+}
+
+/// Returns whether the matrix has a cell for this combination.
+pub(super) fn has_cell(platform: Platform, program: &str, failure: Failure) -> bool {
+    // The program `changes` switches to another user, which requires root.
+    if program == "changes" && platform.is_unprivileged() {
+        return false;
+    }
+    if failure != KillWithoutRestart {
+        return true;
+    }
+
+    // An init system restarts the daemon, and only the next daemon kills a separate session.
+    !matches!(platform, Platform::Init(_)) && !["leaves", "forgets"].contains(&program)
 }
