@@ -49,7 +49,7 @@
 //!
 //! There is no async runtime, external store or multicast, no wall clock in any decision about
 //! mastership, and no second lock around the protocol. The only `unsafe` is one call of fcntl(2) in
-//! `src/system/kill_pipe.rs`. The crates are not a library: their interfaces change with every
+//! `src/system/kill_switch.rs`. The crates are not a library: their interfaces change with every
 //! release.
 
 /// Registers the commands and settings that this build includes, and records the directory of the

@@ -3,7 +3,7 @@
 //!
 //! The launcher arranges to be killed when the supervisor dies, and sets up the process group. It
 //! then checks the clocks once more (F37), and executes CMD if the start deadline has not passed.
-//! The supervisor sends that deadline only when it has armed a [`KillPipe`], which extends the kill
+//! The supervisor sends that deadline only when it has armed a [`KillSwitch`], which extends the kill
 //! to CMD's process group.
 //!
 //! The start deadline comes from the master's lease. On a busy machine, it can pass while the
@@ -30,7 +30,7 @@ use quorate_config::wire::run_session::MomentReport;
 use quorate_protocol::types::Moment;
 use quorate_system::account::Account;
 use quorate_system::journal;
-use quorate_system::kill_pipe::KillPipe;
+use quorate_system::kill_switch::KillSwitch;
 use quorate_system::procfs::Process;
 use rustix::fs::Mode;
 use rustix::process::{
@@ -144,7 +144,7 @@ pub(super) struct Launched {
     pub(super) main: Pid,
     pub(super) start: LauncherConnection,
     /// Kills the process group that `main` leads if the supervisor dies.
-    pub(super) kill_pipe: KillPipe,
+    pub(super) kill_switch: KillSwitch,
 }
 
 /// Starts a launcher: a helper process that executes `cmd` only if the deadline `until` has not
@@ -173,15 +173,15 @@ fn launch(mut command: Command, until: Moment, stdin: OwnedFd) -> io::Result<Lau
     let (channel, theirs) = Channel::to_child()?;
     let main = Pid::from_child(&command.stdin(Stdio::from(theirs)).spawn()?);
 
-    // The launcher waits for the message, so CMD cannot fork before the pipe is armed. After an
+    // The launcher waits for the message, so CMD cannot fork before the switch is armed. After an
     // error, the launcher finds the channel closed, and exits.
-    let kill_pipe = KillPipe::arm(main).map_err(|error| {
+    let kill_switch = KillSwitch::arm(main).map_err(|error| {
         io::Error::other(format!("cannot make the program die with its supervisor: {error}"))
     })?;
     channel.send_with_fd(&MomentReport::from(until), stdin.as_fd())?;
 
     let start = LauncherConnection { channel: Some(channel), has_begun: false, is_too_late: false };
-    Ok(Launched { main, start, kill_pipe })
+    Ok(Launched { main, start, kill_switch })
 }
 
 /// Returns the process group of this process. The user's command has to join that group to read

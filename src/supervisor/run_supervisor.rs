@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
-use quorate_system::kill_pipe::KillPipe;
+use quorate_system::kill_switch::KillSwitch;
 use rustix::event::{PollFd, PollFlags};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
@@ -57,7 +57,7 @@ struct RunSupervisor<'a> {
     /// The connection to the launcher that executes CMD.
     start: LauncherConnection,
     /// Kills CMD's process group if this process dies. At an orderly exit, the group is empty.
-    _kill_pipe: KillPipe,
+    _kill_switch: KillSwitch,
     /// Whether the client has closed the channel.
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
@@ -131,7 +131,7 @@ impl<'a> RunSupervisor<'a> {
         let exec_environment =
             ExecEnvironment { environment: &environment, score: base.score.as_deref() };
         let planned_exit_from = crate::now().after(planned_exit_after);
-        let Launched { main, start, kill_pipe } =
+        let Launched { main, start, kill_switch } =
             exec::start(cmd, until, group, stdin, &exec_environment)?;
 
         // Move the supervisor out of the control group, so that it can kill the group without
@@ -151,7 +151,7 @@ impl<'a> RunSupervisor<'a> {
             backoff: KillBackoff::default(),
             main,
             start,
-            _kill_pipe: kill_pipe,
+            _kill_switch: kill_switch,
             client_is_gone: false,
             main_has_ended: false,
             planned_exit_from,

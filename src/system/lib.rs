@@ -19,7 +19,7 @@ pub mod journal;
 pub mod neighbours;
 mod netlink;
 pub mod kill;
-pub mod kill_pipe;
+pub mod kill_switch;
 pub mod peer_credentials;
 pub mod pidfd;
 pub mod poll;

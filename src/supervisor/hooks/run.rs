@@ -7,7 +7,7 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use quorate_protocol::types::Moment;
-use quorate_system::kill_pipe::KillPipe;
+use quorate_system::kill_switch::KillSwitch;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
@@ -25,7 +25,7 @@ pub(super) struct Run {
     /// The connection to the launcher that executes the hook.
     start: LauncherConnection,
     /// Kills the hook's process group if the supervisor dies. It is `None` after `spare_group`.
-    kill_pipe: Option<KillPipe>,
+    kill_switch: Option<KillSwitch>,
     began: Moment,
     /// The time at which the hook's timeout expires.
     timeout: Moment,
@@ -56,13 +56,13 @@ impl Run {
 
         let environment = ExecEnvironment { environment: &spec.environment, score };
         let setup = HookSetup { environment, stdin: OwnedFd::from(stdin), output };
-        let Launched { main, start, kill_pipe } = exec::start_hook(&spec.cmd, until, setup)?;
+        let Launched { main, start, kill_switch } = exec::start_hook(&spec.cmd, until, setup)?;
 
         Ok(Self {
             id: spec.id,
             main,
             start,
-            kill_pipe: Some(kill_pipe),
+            kill_switch: Some(kill_switch),
             began,
             timeout: began.after(Duration::from_millis(spec.timeout_ms)),
             output: Output::new(reader)?,
@@ -75,8 +75,8 @@ impl Run {
 
     /// Lets the hook's process group, apart from its main process, outlive the supervisor.
     pub(super) fn spare_group(&mut self) {
-        if let Some(kill_pipe) = self.kill_pipe.take() {
-            kill_pipe.disarm();
+        if let Some(kill_switch) = self.kill_switch.take() {
+            kill_switch.disarm();
         }
     }
 

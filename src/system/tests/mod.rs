@@ -10,7 +10,7 @@ pub(crate) mod rlimit;
 pub(crate) mod timer;
 pub(crate) mod trusted_path;
 mod installation;
-mod kill_pipe;
+mod kill_switch;
 mod thread;
 mod time_zone;
 mod users;

@@ -173,15 +173,17 @@ fn the_worker_of_an_unfinished_cleanup_outlives_quorate() {
     assert_keeps_working(&stage);
 }
 
-/// strace delays the failure by a second, in which a launcher that did not wait would run CMD.
+/// strace delays each new pair of sockets by a second, in which a launcher that did not wait would
+/// run CMD.
 #[test]
-fn a_program_does_not_start_unless_its_pipe_is_armed() {
+fn a_program_starts_only_after_its_supervisor_has_armed_the_kill_switch() {
     let Some(()) = require(&["strace"]) else { return };
     let stage = RunCluster::of(1);
-    let strace = "strace -f -o /dev/null -e inject=pipe2:error=ENFILE:delay_enter=1000000";
+    let strace = "strace -f -o /dev/null -e inject=socketpair:delay_enter=1000000";
     let prefix: Vec<String> = strace.split(' ').map(str::to_owned).collect();
 
-    let (_, line) = stage.line("alpha", &[], &["touch", stage.shared().to_str().unwrap()]);
-    run(&prefix, line).refused(125, &["cannot make the program die with its supervisor"]);
-    assert!(!stage.shared().exists());
+    // The flags are octal, and 020000 is `O_ASYNC`.
+    let count_armed = "cat /proc/$PPID/fdinfo/* 2>/dev/null | grep -c '^flags:.*2....$'";
+    let (_, line) = stage.line("alpha", &[], &["sh", "-c", count_armed]);
+    assert_eq!(run(&prefix, line).printed(), "2\n");
 }

@@ -1,28 +1,29 @@
-//! A pipe through which the kernel kills a process group when this process dies.
+//! A pair of sockets through which the kernel kills a process group when this process dies.
 //!
 //! The parent-death signal reaches only one process, because fork clears it (prctl(2),
 //! `PR_SET_PDEATHSIG`). The signal for asynchronous I/O can reach a whole group, and `F_SETSIG`
 //! turns it into SIGKILL (fcntl(2)). This module relies on these properties of Linux:
 //!
-//! - When one end of a pipe is closed for the last time, the kernel signals the owner of the other
-//!   end (`pipe_release` in fs/pipe.c). The closed end has lost `O_ASYNC` by then (`__fput` in
-//!   fs/file_table.c). Both ends are armed, so the order in which they are closed does not matter.
+//! - When one of two connected stream sockets is closed for the last time, the kernel signals the
+//!   owner of the other (`unix_release_sock` in net/unix/af_unix.c, and `sock_wake_async` in
+//!   net/socket.c). Both ends are armed, so the order in which they are closed does not matter.
 //! - `F_SETOWN` needs only a process with the given id. The members of its group are looked up when
 //!   the signal is sent, so the process may create the group later, or never (`f_setown` and
 //!   `send_sigio` in fs/fcntl.c).
-//! - The pipe holds the kernel's `struct pid` instead of the number, so the signal never reaches
+//! - A socket holds the kernel's `struct pid` instead of the number, so the signal never reaches
 //!   another group that has got the same number (`f_setown`).
 //! - No member escapes by forking. The group is signalled under `tasklist_lock`, and a process with
 //!   a pending SIGKILL cannot complete a fork (`copy_process` in kernel/fork.c).
-//! - The signal reaches the processes of the user who has armed the pipe. It reaches all processes
+//! - The signal reaches the processes of the user who has armed it. It reaches all processes
 //!   only if that user is root outside of any user namespace. Capabilities do not count, and a
 //!   refusal is silent (`sigio_perm` in fs/fcntl.c).
-//! - A read or a write sends the signal too, even through /proc/PID/fd (`pipe_read` and
-//!   `pipe_write` in fs/pipe.c). The pipe is therefore never used for data.
+//! - Any other I/O sends the signal too. A pipe would therefore kill the group if a user read it
+//!   through /proc/PID/fd, whereas a socket cannot be opened that way (open(2), `ENXIO`).
 
 use std::ffi::{c_int, c_long};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 
 use nix::errno::Errno;
 use nix::libc;
@@ -33,19 +34,19 @@ use rustix::process::{Pid, Signal};
 /// include/uapi/asm-generic/fcntl.h, and both glibc and musl pass it on unchanged.
 const F_SETSIG: c_int = 10;
 
-/// Both ends of an armed pipe. The kernel kills the group when this process dies, or when this
+/// Both ends of an armed pair of sockets. The kernel kills the group when this process dies, or when this
 /// value is dropped without `disarm`.
 #[derive(Debug)]
-pub struct KillPipe([OwnedFd; 2]);
+pub struct KillSwitch([OwnedFd; 2]);
 
-impl KillPipe {
-    /// Arms a pipe for the process group that `leader` leads, now or later. `leader` must be a child
+impl KillSwitch {
+    /// Arms a switch for the process group that `leader` leads, now or later. `leader` must be a child
     /// that has not been reaped, so that its id cannot have been reused. A group that `leader` has
     /// merely joined is never killed.
     pub fn arm(leader: Pid) -> io::Result<Self> {
         // Both ends have `O_CLOEXEC`. A child that kept them open would prevent the signal.
-        let (reader, writer) = io::pipe()?;
-        let ends = [OwnedFd::from(reader), OwnedFd::from(writer)];
+        let (one, other) = UnixStream::pair()?;
+        let ends = [OwnedFd::from(one), OwnedFd::from(other)];
         for end in &ends {
             direct_sigkill_to_group(end, leader)?;
             fcntl_setfl(end, OFlags::ASYNC)?;
@@ -53,7 +54,7 @@ impl KillPipe {
         Ok(Self(ends))
     }
 
-    /// Closes the pipe, and lets the group live.
+    /// Closes the sockets, and lets the group live.
     pub fn disarm(self) {
         for end in &self.0 {
             fcntl_setfl(end, OFlags::empty()).expect("removing `O_ASYNC` needs no resource");
