@@ -28,10 +28,14 @@ pub fn system_file(path: &Path) -> Result<String, ClientError> {
 
 /// Reads a small regular file that the settings refer to, as text. `path` must not be a symbolic
 /// link.
-pub fn read_text(path: &Path) -> io::Result<String> {
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
     // Without `NONBLOCK`, opening a FIFO would block.
     let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    read_open_text(rustix::fs::open(path, flags, Mode::empty())?.into())
+}
+
+/// Like `read_text`, for a file that is already open.
+pub fn read_open_text(file: File) -> io::Result<String> {
     let meta = file.metadata()?;
     if !meta.is_file() || meta.len() > FILE_BYTES_MAX {
         return Err(io::Error::other(format!("not a file of at most {FILE_BYTES_MAX} bytes")));

@@ -1,21 +1,22 @@
 //! The node's resources for probes and alert deliveries: secret files, root certificates, and the
 //! policy for commands.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
-use std::{fs, io};
 
 use quorate_config::settings::command_policy::CommandPolicy;
 use quorate_config::settings::node::NodeSettings;
 use quorate_node::probes::command::CommandRunner;
-use quorate_node::probes::files::{read_text, system_file};
+use quorate_node::probes::files::{read_open_text, system_file};
 use quorate_protocol::time::WallTime;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_system::trusted_path::volume::secret_path::SecretPath;
 
 use super::ClientError;
 use super::known_addresses::KnownAddresses;
@@ -146,8 +147,9 @@ impl ProbeContext {
         let owned_path = path.clone();
         let allowed = self.secret_directories.clone();
         let read = move || -> io::Result<Option<String>> {
-            let Some(real) = within(&owned_path, &allowed) else { return Ok(None) };
-            read_text(&real?).map(Some)
+            let resolve = |path: &Path| SecretPath::resolve(path, &allowed);
+            let Some(real) = within(&owned_path, &allowed, resolve) else { return Ok(None) };
+            read_open_text(real?.open()?).map(Some)
         };
         let text = match &self.fallbacks {
             Some(fallbacks) => fallbacks.files.read(path, read),
@@ -216,17 +218,21 @@ impl Drop for LargeBodyPermit<'_> {
     }
 }
 
-/// Resolves the symbolic links in `path`. Returns `None` unless the result lies within one of the
-/// `allowed` paths.
+/// Follows the symbolic links in `path` with `resolve`. Returns `None` unless the result lies within
+/// one of the `allowed` paths.
 ///
 /// If resolving fails, the error is returned only for a `path` that begins with an allowed path.
 /// Any other path gives `None`, so that the caller cannot learn which files exist elsewhere.
-pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<PathBuf>> {
+pub(super) fn within<Real: AsRef<Path>>(
+    path: &Path,
+    allowed: &[PathBuf],
+    resolve: impl Fn(&Path) -> io::Result<Real>,
+) -> Option<io::Result<Real>> {
     if path.iter().any(|part| part == "..") {
         return None;
     }
 
-    let real = match fs::canonicalize(path) {
+    let real = match resolve(path) {
         Ok(real) => real,
         Err(error) if allowed.iter().any(|it| path.starts_with(it)) => return Some(Err(error)),
         Err(_) => return None,
@@ -236,8 +242,8 @@ pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<Path
     // matches. This avoids resolving the other directories, which may be on a mount that hangs.
     let named = allowed.iter().filter(|directory| path.starts_with(directory));
     for directory in named.chain(allowed) {
-        if let Ok(real_directory) = fs::canonicalize(directory)
-            && real.starts_with(real_directory)
+        if let Ok(real_directory) = resolve(directory)
+            && real.as_ref().starts_with(real_directory)
         {
             return Some(Ok(real));
         }

@@ -60,7 +60,7 @@ pub fn permit(policy: &CommandPolicy, argv: &[String]) -> Result<(), String> {
 
     // Resolve symbolic links, and check that the program lies within an allowed path.
     let allowed: Vec<_> = policy.commands.iter().map(PathBuf::from).collect();
-    let real_path = within(path, &allowed).ok_or_else(|| {
+    let real_path = within(path, &allowed, Path::canonicalize).ok_or_else(|| {
         format!("{name} is not allowed on the node; add it to `checks.commands` in node.yaml")
     })?;
     let real_path =

@@ -7,6 +7,8 @@
 //! would prove nothing about the file that is opened next. Each entry below the top is therefore
 //! opened first, without following a link, and its owner and mode are read from the descriptor.
 
+pub mod secret_path;
+
 use std::fs::{self, File};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
@@ -79,10 +81,17 @@ pub(super) fn is_mount_point(directory: &Path) -> bool {
         return false;
     }
 
-    // Only Linux 5.8 and later reveal a bind mount within one file system (statx(2)).
-    let status = statx(CWD, directory, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
-    status.is_ok_and(|it| it.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    is_mount_root(CWD, directory)
         || fs::metadata(directory.join("..")).is_ok_and(|parent| parent.dev() != own.dev())
+}
+
+/// Returns whether the kernel marks the entry `name` of `directory` as the root of a mount. An empty
+/// name stands for `directory` itself. Only Linux 5.8 and later have this mark, which also reveals a
+/// bind mount within one file system (statx(2)).
+fn is_mount_root(directory: impl AsFd, name: &Path) -> bool {
+    let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::EMPTY_PATH;
+    let status = statx(directory, name, flags, StatxFlags::empty());
+    status.is_ok_and(|it| it.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Opens `path`, which begins with `top`, one entry at a time, and checks each entry below `top`.

@@ -12,6 +12,7 @@ mod fitness;
 mod holders;
 mod pull;
 mod routes;
+mod secret_files;
 mod slow_machine;
 mod steps;
 mod trial;

@@ -2,6 +2,7 @@
 //!
 //! Each test is a script that runs as root in namespaces of its own. It has the users anna and eve,
 //! each with a private group, and `as USER COMMAND` runs a command as one of them.
+//! `receive` starts a webhook on port 8081, which appends each request to the file `received`.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -31,15 +32,31 @@ q() { as $who quorate --home $home "$@"; }
 serve() { q serve --cluster shop --name a --advertise 127.0.0.1:9901 --http off "$@"; }
 stop() { kill $(cat $home/state/lock); wait; }
 runs() { q service list | grep -q "^$1  *running"; }
+receive() {
+    : > received
+    python3 -c 'if True:
+        import http.server
+        class Receiver(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                with open("received", "a") as file:
+                    print(self.headers["Authorization"], body.decode().replace("\n", " "), file=file)
+                self.send_response(200)
+                self.end_headers()
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 8081), Receiver)
+        open("listening", "w")
+        server.serve_forever()' >/dev/null 2>&1 &
+    await test -e listening
+}
 "#;
 
 /// Creates the directory in which a script runs. It has a copy of quorate that all users can reach.
-fn place() -> Option<TempDir> {
+pub(super) fn place() -> Option<TempDir> {
     if !geteuid().is_root() {
         skip("only root can act as other users");
         return None;
     }
-    require(&["ip", "openssl", "setpriv"])?;
+    require(&["ip", "openssl", "python3", "setpriv"])?;
 
     let place = tempfile::tempdir().unwrap();
     fs::set_permissions(place.path(), Permissions::from_mode(0o755)).unwrap();
@@ -48,7 +65,7 @@ fn place() -> Option<TempDir> {
 }
 
 /// Runs `script` in `place`, and returns its standard output. Every command has to succeed.
-fn play(place: &TempDir, script: &str) -> Option<String> {
+pub(super) fn play(place: &TempDir, script: &str) -> Option<String> {
     let mut prefix = apart()?;
     prefix.push("--net".to_owned());
     let script = format!("cd {:?}\n{PRELUDE}\n{script}", place.path());
