@@ -207,7 +207,7 @@ fn kill_all(mut find: impl FnMut() -> Vec<Process>) {
 
 /// Returns the names of the first few `processes`, for use in a message. The names are read from
 /// /proc in the calling thread; no helper thread is started.
-pub(super) fn describe(processes: &[Process]) -> String {
+fn describe(processes: &[Process]) -> String {
     kill::names(
         processes.iter().map(|process| kill::name(process.pid, &procfs::command_of(process.pid))),
     )

@@ -6,14 +6,20 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
+use std::path::Path;
 
 use rustix::process::Signal;
+use rustix::thread::{CapabilitySet, capabilities};
+
+use crate::procfs;
 
 /// The maximum number of rounds of listing and stopping processes before they are killed. Even a
 /// program that keeps forking is fully stopped after far fewer rounds.
 const ROUNDS_MAX: usize = 32;
 /// The maximum number of processes that a message names.
 const NAMED_MAX: usize = 3;
+/// The programs that run a command as another user.
+const USER_SWITCHERS: [&str; 3] = ["sudo", "doas", "su"];
 
 /// A process that can be signalled.
 pub trait Killable {
@@ -63,9 +69,28 @@ pub fn stop_then_kill<T: Killable>(mut list: impl FnMut() -> Vec<T>) -> io::Resu
     outcome
 }
 
+/// Returns a warning if `program` starts processes of another user, and this process lacks the
+/// capability to kill those (kill(2)). `program` is the first word of a command.
+pub fn warning_about(program: &Path) -> Option<String> {
+    let name = USER_SWITCHERS.into_iter().find(|name| program.ends_with(name))?;
+    if capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::KILL)) {
+        return None;
+    }
+    Some(format!(
+        "without root, quorate may not kill what {name} starts, so a second copy can keep running \
+         beside the next master's: remove {name}, and run quorate as root or as the program's user"
+    ))
+}
+
 /// Formats a process for use in a message.
 pub fn name(pid: i32, command: &str) -> String {
     format!("process {pid} ({command})")
+}
+
+/// Formats a process for a message that leaves this machine. It omits the arguments, which may
+/// contain a password.
+pub fn public_name(pid: i32) -> String {
+    name(pid, &procfs::name_of(pid))
 }
 
 /// Joins the first few items of `all` for use in a message. The iterator is not exhausted, because

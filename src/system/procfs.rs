@@ -16,6 +16,7 @@ use std::time::Duration;
 use nix::unistd::{Pid, getpgid, getsid};
 use quorate_protocol::types::Moment;
 use rustix::io::Errno;
+use rustix::process::Signal;
 
 use crate::thread::lock;
 
@@ -318,6 +319,17 @@ pub fn status_value(process: &str, name: &str) -> Option<String> {
     let mut lines = status.split(|byte| *byte == b'\n');
     let value = lines.find_map(|line| line.strip_prefix(name.as_bytes())?.strip_prefix(b":"))?;
     Some(String::from_utf8_lossy(value).trim().to_owned())
+}
+
+/// Returns whether SIGKILL is pending for the process `pid`, which then runs no more code.
+pub fn is_killed(pid: i32) -> bool {
+    // The lowest bit of a mask stands for signal 1. `SigPnd` has the signals of the main thread, and
+    // `ShdPnd` those of the whole process (proc_pid_status(5)).
+    let sigkill = 1 << (Signal::KILL.as_raw() - 1);
+    ["SigPnd", "ShdPnd"].into_iter().any(|name| {
+        let mask = status_value(&pid.to_string(), name).unwrap_or_default();
+        u64::from_str_radix(&mask, 16).is_ok_and(|mask| mask & sigkill != 0)
+    })
 }
 
 /// Returns the command line of a process for display, truncated and without control characters.

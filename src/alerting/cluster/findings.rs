@@ -78,6 +78,8 @@ pub struct FindingSample {
     pub delay_min: Duration,
     /// Whether this finding reports that a service failed on a former master.
     pub is_failed_run: bool,
+    /// Whether this finding reports that a program may be running twice.
+    pub is_second_copy: bool,
 }
 
 impl FindingSample {
@@ -386,6 +388,11 @@ pub(super) fn keeps_voter_lost(incident: &Incident, voter: &str, roster: &Roster
 /// Returns whether another incident already covers `sample`. An incident about a lost voter or a
 /// service outage covers all other problems of that voter or service.
 fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool {
+    // An alert about a lost voter would not make the operator look for a second copy.
+    if sample.is_second_copy {
+        return false;
+    }
+
     if let Some(node) = &sample.cause.node {
         // If the voter has only just reconnected, findings about it may be outdated, so ignore
         // them. The exception is a finding that explains why the voter was unreachable

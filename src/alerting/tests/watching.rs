@@ -100,6 +100,7 @@ fn finding(subject: Subject) -> Vec<FindingSample> {
         is_outage: false,
         delay_min,
         is_failed_run: false,
+        is_second_copy: false,
     }]
 }
 
@@ -343,6 +344,17 @@ fn a_former_master_that_has_not_cleaned_up_is_reported_promptly_and_until_cleare
     world.watchers[0].is_holder = false;
     assert_eq!(world.notices_during(10), ["node n0 up"]);
     assert!(!world.received_notices[1].incident.explanation().contains("fence-confirm"));
+}
+
+#[test]
+fn an_incident_about_a_former_master_covers_its_findings_except_a_second_copy() {
+    let mut world = settled(config(3, 0));
+    world.watchers[2].is_holder = true;
+    world.watchers[2].findings = finding(Subject::Finding("kill-refused on n2".into()));
+    assert_eq!(world.notices_during(60), ["node n2 down"]);
+
+    world.watchers[2].findings[0].is_second_copy = true;
+    assert_eq!(world.notices_during(60), ["finding kill-refused on n2 down"]);
 }
 
 /// The outage reason that is given when a service has failed and no node runs it.

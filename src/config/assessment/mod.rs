@@ -208,6 +208,7 @@ impl<'a> Assessment<'a> {
 
         let cause = self.found.iter().find(|it| Some(&it.id) == finding.cause.as_ref());
         let cause = cause.or_else(|| self.failing_program_behind(&finding));
+        let cause = cause.or_else(|| self.refused_kill_behind(&finding));
         if cause.is_some_and(|it| it.effect == Effect::Expected) {
             finding.effect = Effect::Expected;
             finding.weight = Weight::Notice;

@@ -1,4 +1,5 @@
-//! Reports the programs of `quorate run --restart` that keep failing (R301).
+//! Reports the programs of `quorate run --restart` that keep failing (R301), and finds the
+//! consequences of a program that cannot be killed.
 
 use super::Assessment;
 use crate::wire::codes::Code;
@@ -40,5 +41,15 @@ impl Assessment<'_> {
         let is_explained = finding.is_about(Code::HeldBack, GAVE_UP)
             || (finding.is(Code::ProgramNotRunning) && !is_other_missing);
         if is_explained { self.find(&[Code::ProgramDown]) } else { None }
+    }
+
+    /// Returns the finding about a refused kill on the node of `finding`, if that explains
+    /// `finding`. Such a node cannot finish its term as master (R34).
+    pub(super) fn refused_kill_behind(&self, finding: &Finding) -> Option<&Finding> {
+        let consequences = [Code::CannotVote, Code::HeldBack, Code::RunnerDown, Code::NotUndone];
+        if !finding.needs_action() || !consequences.into_iter().any(|code| finding.is(code)) {
+            return None;
+        }
+        self.find_on(finding.node.as_deref()?, &[Code::KillRefused])
     }
 }

@@ -75,7 +75,7 @@ fn disk_fault(status: &StatusReport, writing_ms: Option<u64>) -> Option<Finding>
 impl Assessment<'_> {
     /// Adds the findings that the nodes report about themselves. An unreachable peer's report is
     /// stale, so most of it is ignored. Only findings that explain the peer's silence, such as a
-    /// failed disk, are kept.
+    /// failed disk, and refused kills are kept.
     pub(super) fn collect_self_reports(&mut self) {
         let Self { status, reports, .. } = *self;
         if let Some(own) = reports.get(&status.node) {
@@ -96,10 +96,11 @@ impl Assessment<'_> {
 
             // Add the findings that the peer reports about itself. An unreachable peer's report is
             // stale, so take from it only the findings that explain why the peer is unreachable,
-            // such as a failed disk.
+            // such as a failed disk. Also keep a refused kill, because that process outlives the
+            // peer's daemon.
             for finding in report.findings.iter().filter(|it| it.is_on(&peer.id)) {
                 let explains_silence = DISABLING.iter().any(|code| finding.is(*code));
-                if peer.heard || explains_silence {
+                if peer.heard || explains_silence || finding.is(Code::KillRefused) {
                     self.add(with_node_name(finding));
                 }
             }

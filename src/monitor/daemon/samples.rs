@@ -122,6 +122,7 @@ fn unsettled_sample(id: &str, node: Option<&str>, text: &str) -> FindingSample {
         is_outage: false,
         delay_min: Duration::ZERO,
         is_failed_run: false,
+        is_second_copy: false,
     }
 }
 
@@ -144,7 +145,10 @@ fn finding_sample<'a>(
     let loses_node = family.iter().any(|other| {
         other.node == finding.node && (other.is(Code::CannotVote) || other.is(Code::NodeSilent))
     });
-    let subject = if is_root && loses_node {
+    // A second copy is worse than a lost vote, so it has its own incident and headline. No planned
+    // work makes it expected.
+    let is_second_copy = finding.is(Code::KillRefused);
+    let subject = if is_root && loses_node && !is_second_copy {
         // Open no incident here for a voter that has merely stopped responding. Other code reports
         // such a voter, after a delay that allows for a reboot (M8).
         if finding.is(Code::NodeSilent) {
@@ -178,10 +182,11 @@ fn finding_sample<'a>(
         title: one_line(finding.title(), REASON_BYTES_MAX).into(),
         reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
         advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
-        is_cause: is_root && may_open_incident && !is_expected,
+        is_cause: is_second_copy || (is_root && may_open_incident && !is_expected),
         is_outage: family.iter().any(|it| it.effect == Effect::Outage),
         delay_min: delay_of(status, finding),
         is_failed_run: finding.is(Code::StartFailed),
+        is_second_copy,
     })
 }
 

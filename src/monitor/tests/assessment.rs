@@ -543,6 +543,26 @@ fn outdated_successors_are_a_risk_but_do_not_prevent_an_election() {
     assert_eq!(status.ranking.risks, status.blockers);
 }
 
+/// F97
+#[test]
+fn a_refused_kill_is_one_incident_also_during_planned_work_and_after_the_daemon_has_exited() {
+    let changes: [Change; 4] = [
+        |_| {},
+        |it| it.status.overrides = standby("charlie"),
+        |it| it.status.overrides = maintenance(),
+        |it| it.lose("charlie", LinkState::Refused),
+    ];
+
+    for (row, change) in changes.into_iter().enumerate() {
+        let mut scene = Scene::changed(change);
+        let refused = Finding::outage(Code::KillRefused, "a second copy", "kill it").on("charlie");
+        scene.report("charlie").findings.push(refused);
+        scene.charlie().vote_ready = Some(false);
+        scene.charlie().healthy = Some(false);
+        assert_eq!(scene.incidents(), ["finding kill-refused on charlie"], "row {row}");
+    }
+}
+
 #[test]
 fn the_last_report_of_an_unreachable_node_is_ignored() {
     let scene = Scene::changed(|scene| {

@@ -264,6 +264,7 @@ impl Control {
         let objections = self.objection_findings(&hooks);
         let past = findings_of_past_terms(&view.status, &hooks);
         let others = [
+            Vec::from_iter(self.refused_kill()),
             Vec::from_iter(carrier),
             files,
             Vec::from_iter(self.clock_finding()),
@@ -290,6 +291,16 @@ impl Control {
         }
 
         findings
+    }
+
+    /// Returns a finding if processes of an earlier term keep running, because this daemon may not
+    /// kill them.
+    fn refused_kill(&self) -> Option<Finding> {
+        let why = self.fitness.survivors().refused_kills()?;
+        let node = self.driver.name();
+        let message = format!("a second copy may be running on {node}");
+        let advice = format!("kill these processes as root on {node}, or reboot {node}");
+        Some(Finding::outage(Code::KillRefused, message, advice).with_detail(&format!(": {why}")))
     }
 
     /// Returns a finding for each hook whose last run failed.

@@ -534,7 +534,10 @@ pub(crate) fn deliver_message(
                 link.announced.set(holdings);
             }
         }
-        Received::Findings(report) => *lock(&caller.self_report) = Some(*report),
+        Received::Findings(report) => {
+            shared.note_refused_kill(peer, &report);
+            *lock(&caller.self_report) = Some(*report);
+        }
         // The frame is only one part of a longer message.
         Received::Part => {}
     }

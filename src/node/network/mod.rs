@@ -288,7 +288,8 @@ impl Network {
         self.shared.share_findings(report);
     }
 
-    /// Returns the problems that each connected peer has reported about itself.
+    /// Returns the problems that each connected peer has reported about itself. Of a peer that has
+    /// disconnected, only a refused kill remains.
     pub(crate) fn self_reports(&self) -> BTreeMap<String, SelfReport> {
         self.shared.self_reports()
     }

@@ -32,7 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use quorate_config::wire::findings::SelfReport;
+use quorate_config::wire::findings::{Finding, SelfReport};
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::hello::{HTTP_ADDRESS_MAX, Hello};
 use quorate_protocol::durable::Identity;
@@ -144,6 +144,9 @@ pub(crate) struct NetworkState {
     observer_pool: Mutex<Option<Arc<ObserverPool>>>,
     /// The open incoming session of each connected peer.
     inbound: Mutex<BTreeMap<NodeId, Arc<InboundSession>>>,
+    /// The finding about a refused kill in each peer's last report. It outlasts the peer's session,
+    /// because the process outlives the peer's daemon.
+    refused_kills: Mutex<BTreeMap<NodeId, Finding>>,
     /// The number of outgoing links whose sender is still running, on a dedicated thread or on the
     /// observer thread. `new_link` increments it, `sender_has_ended` decrements it, and `flush`
     /// waits for it to reach zero. A link that was removed from `links` counts until its sender has
@@ -205,6 +208,7 @@ impl NetworkState {
             observers: Mutex::default(),
             observer_pool: Mutex::default(),
             inbound: Mutex::default(),
+            refused_kills: Mutex::default(),
             senders: Mutex::new(0),
             sender_ended: Condvar::new(),
             is_closing: AtomicBool::new(false),

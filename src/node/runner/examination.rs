@@ -31,7 +31,7 @@ use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
 use quorate_system::trusted_path::Owners;
-use quorate_system::users;
+use quorate_system::{kill, users};
 use rustix::fs::{Access, access};
 
 use crate::runner::addresses::Addresses;
@@ -315,6 +315,10 @@ pub(super) fn examine(
         }
     }
 
+    for (program, warning) in unkillable_programs(service) {
+        found.push((program.to_owned(), TrialResult::Warning(warning)));
+    }
+
     // Several steps may use the same program, so report each distinct result only once.
     for program in programs_of(service) {
         for result in examine_program(&program) {
@@ -324,6 +328,15 @@ pub(super) fn examine(
         }
     }
     found
+}
+
+/// Returns each program under `run` that this process may be unable to kill, with a warning. A
+/// step's `user` does not matter, because its supervisor keeps the runner's privileges.
+pub(super) fn unkillable_programs(service: &Service) -> impl Iterator<Item = (&str, String)> {
+    service.run.iter().filter_map(|step| {
+        let Step::Command { command, .. } = step else { return None };
+        Some((command[0].as_str(), kill::warning_about(Path::new(&command[0]))?))
+    })
 }
 
 /// Checks a program and its user, and then the directory, variables and log of a `command` step.

@@ -17,6 +17,7 @@ use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::runner::addresses::Addresses;
+use crate::runner::examination::unkillable_programs;
 use crate::runner::probes::{self, ProbeHost, ProbeThread, RunningChecks};
 use crate::runner::step::{RunnerInfo, StepHost, StepRun};
 
@@ -92,6 +93,10 @@ impl Host {
             hosted.health.clear();
             return;
         };
+
+        for (_, warning) in unkillable_programs(new) {
+            log::warn!("service {name}: {warning}");
+        }
 
         // Restart the `health` probes if they have changed. If the `check` probes have changed,
         // only stop them, because the state machine decides when they start.

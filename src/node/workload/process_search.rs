@@ -321,5 +321,5 @@ pub(super) fn describe(process: &Process) -> String {
 /// Describes a process from `Found::unread` by its pid and name, because its command line cannot be
 /// read.
 pub(super) fn describe_unread(process: &Process) -> String {
-    kill::name(process.pid, &procfs::name_of(process.pid))
+    kill::public_name(process.pid)
 }

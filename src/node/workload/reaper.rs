@@ -46,6 +46,7 @@ use rustix::process::Signal;
 use crate::core::lease_holders::KillDeadline;
 use crate::workload::process_search::{self, Found, ProcessSearch, Selector};
 use crate::workload::run_record::RecordedRun;
+use crate::workload::survivors::SurvivorReport;
 
 /// How long a run may take to end by itself after SIGCONT.
 const WOKEN_WITHIN: Duration = Duration::from_secs(1);
@@ -424,9 +425,21 @@ impl<'a> Reaper<'a> {
         }
     }
 
-    /// Returns a message for the operator if processes are still alive although they were killed.
-    pub(crate) fn survivors(&self) -> Option<String> {
-        self.is_stuck(clock::now()).then(|| self.describe())
+    /// Returns a report for all nodes if processes are still alive after the attempts to kill them.
+    pub(crate) fn survivors(&self) -> Option<SurvivorReport> {
+        if !self.is_stuck(clock::now()) {
+            return None;
+        }
+
+        // The kernel also refuses the signal for a process that its control group or a more
+        // privileged supervisor has already killed.
+        let public_name = |pidfd: &PidFd| kill::public_name(pidfd.pid);
+        let unkilled = self.search.dying().filter(|pidfd| !procfs::is_killed(pidfd.pid));
+        let names = kill::names(unkilled.map(public_name));
+        if self.signal_error.is_some() && !names.is_empty() {
+            return Some(SurvivorReport::KillRefused(format!("quorate may not kill {names}")));
+        }
+        Some(SurvivorReport::Unconfirmed(self.describe(public_name)))
     }
 
     fn is_stuck(&self, now: Moment) -> bool {
@@ -474,7 +487,8 @@ impl<'a> Reaper<'a> {
         let next_log = self.logged_at.map(|at| at.after(process_search::LOG_EVERY));
         if next_log.is_none_or(|next| now.has_surely_reached(next)) {
             self.logged_at = Some(now);
-            log::error!("{}; this node will not vote until they have exited", self.describe());
+            let message = self.describe(PidFd::to_string);
+            log::error!("{message}; this node will not vote until they have exited");
         }
     }
 
@@ -520,9 +534,10 @@ impl<'a> Reaper<'a> {
             && self.search.process_groups_are_dead(&found)
     }
 
-    /// Returns a message that lists the living processes, and tells the operator what to do.
-    fn describe(&self) -> String {
-        let names = kill::names(self.search.dying().chain(self.tracked_run.root()));
+    /// Returns a message that lists the living processes, and tells the operator what to do. `name`
+    /// formats one process.
+    fn describe(&self, name: impl Fn(&PidFd) -> String) -> String {
+        let names = kill::names(self.search.dying().chain(self.tracked_run.root()).map(name));
         if names.is_empty() {
             return self.describe_uncertainty();
         }

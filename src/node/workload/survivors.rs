@@ -18,12 +18,29 @@ use crate::workload::jobs::LocalJobs;
 use crate::workload::run_record::RunRecord;
 use crate::workload::usual_programs::ConnectedPrograms;
 
+/// A message about the processes of one client that outlive their term. All nodes show it, so it
+/// must not contain the arguments of a process.
+#[derive(Debug)]
+pub(crate) enum SurvivorReport {
+    /// The processes are not confirmed dead, for example because they hang in the kernel.
+    Unconfirmed(String),
+    /// The kernel has refused to kill the processes, so they keep running.
+    KillRefused(String),
+}
+
+impl SurvivorReport {
+    fn message(&self) -> &str {
+        let (Self::Unconfirmed(message) | Self::KillRefused(message)) = self;
+        message
+    }
+}
+
 /// The reports about programs that are not confirmed dead, and other state that all sessions share.
 #[derive(Debug)]
 pub(crate) struct Survivors {
     objections: Arc<Objections>,
     /// A message for each client whose processes are still alive after their term has ended.
-    reports: Mutex<BTreeMap<HolderId, String>>,
+    reports: Mutex<BTreeMap<HolderId, SurvivorReport>>,
     processes: SharedSnapshot,
     record: RunRecord,
     programs: ConnectedPrograms,
@@ -92,17 +109,25 @@ impl Survivors {
         all.values().cloned().collect()
     }
 
-    /// Sets the message about the surviving processes of `holder`, or clears it with `None`. The
-    /// node is unfit to be master while any such message exists.
-    pub(crate) fn report(&self, holder: HolderId, message: Option<String>) {
+    /// Returns a message about the processes that this daemon may not kill, if there are any.
+    pub(crate) fn refused_kills(&self) -> Option<String> {
+        let reports = lock(&self.reports);
+        let refused = reports.values().filter(|it| matches!(it, SurvivorReport::KillRefused(_)));
+        let messages: Vec<&str> = refused.map(SurvivorReport::message).collect();
+        (!messages.is_empty()).then(|| messages.join("; "))
+    }
+
+    /// Sets the report about the surviving processes of `holder`, or clears it with `None`. The
+    /// node is unfit to be master while any such report exists.
+    pub(crate) fn report(&self, holder: HolderId, report: Option<SurvivorReport>) {
         let mut reports = lock(&self.reports);
         let had_any = !reports.is_empty();
-        match message {
-            Some(message) => drop(reports.insert(holder, message)),
+        match report {
+            Some(report) => drop(reports.insert(holder, report)),
             None => drop(reports.remove(&holder)),
         }
 
-        let all: Vec<&str> = reports.values().map(String::as_str).collect();
+        let all: Vec<&str> = reports.values().map(SurvivorReport::message).collect();
         if !all.is_empty() {
             self.objections.raise(ObjectionSource::Processes, all.join("; "));
         } else if had_any {

@@ -5,11 +5,10 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
 use quorate_system::kill;
-use quorate_system::procfs::{self, Snapshot};
+use quorate_system::procfs::Snapshot;
 
-use crate::process_tree;
-
-/// Returns a message that names the process which holds `lock`, and its living descendants.
+/// Returns a message that names the process which holds `lock`, and its living descendants. The
+/// daemon sends the message to its peers.
 pub(super) fn describe(lock: &File) -> String {
     let locks = fs::read_to_string("/proc/locks").unwrap_or_default();
     let inode = lock.metadata().map(|file| file.ino()).unwrap_or_default();
@@ -26,10 +25,11 @@ pub(super) fn describe(lock: &File) -> String {
     let waits = if descendants.is_empty() {
         String::new()
     } else {
-        format!(", which is waiting for {} to exit", process_tree::describe(&descendants))
+        let names = kill::names(descendants.iter().map(|it| kill::public_name(it.pid)));
+        format!(", which is waiting for {names} to exit")
     };
 
-    format!("hooks.lock is held by {}{waits}", kill::name(holder, &procfs::command_of(holder)))
+    format!("hooks.lock is held by {}{waits}", kill::public_name(holder))
 }
 
 /// Returns the id of the process that has locked the file with this inode. `locks` is the content

@@ -3,7 +3,7 @@
 
 use quorate_system::clock::Stopwatch;
 use quorate_system::environment_scan::{EnvironmentScan, Mark};
-use quorate_system::procfs::{Process, Snapshot};
+use quorate_system::procfs::{self, Process, Snapshot};
 use quorate_system::run_processes::RunProcesses;
 
 /// The base of the fake process ids in these tests. It is higher than any real process id.
@@ -154,4 +154,17 @@ fn a_process_whose_read_hangs_is_reported_and_does_not_block_the_scan() {
         assert_eq!(relative_pids(marks.unread.clone()), [2]);
         assert_eq!(marks.is_quorate(FIRST + 2), None);
     }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the test needs a process that it can kill")]
+fn a_process_counts_as_killed_from_sigkill_until_it_is_reaped() {
+    let mut child = std::process::Command::new("sleep").arg("600").spawn().unwrap();
+    let pid = child.id().cast_signed();
+    let before = procfs::is_killed(pid);
+    child.kill().unwrap();
+    let after = procfs::is_killed(pid);
+    child.wait().unwrap();
+
+    assert_eq!((before, after), (false, true));
 }

@@ -15,6 +15,7 @@ mod routes;
 mod secret_files;
 mod slow_machine;
 mod steps;
+mod sudo;
 mod trial;
 
 use crate::support::services::*;

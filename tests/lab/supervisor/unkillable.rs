@@ -219,6 +219,13 @@ fn a_handover_becomes_a_failover_if_the_program_cannot_be_killed() {
     // yet.
     assert!(!stuck.log().contains("everything that ran as master"), "{}", stuck.log());
 
+    // A killed process is no second copy, and the other nodes do not get its arguments.
+    let other = stuck.stage.cluster.nodes.iter().find(|node| node.name != master).unwrap();
+    let status = eventually("another node names the blocked process", || {
+        Some(other.ask(&["status", "--json"]).stdout).filter(|status| status.contains(" (sh)"))
+    });
+    assert!(!status.contains("kill-refused") && !status.contains("acts.sh"), "{status}");
+
     stuck.thaw_and_assert_dead();
     stuck.stage.cluster.await_settled();
     assert!(stuck.log().contains("everything that ran as master"), "{}", stuck.log());

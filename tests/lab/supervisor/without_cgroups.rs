@@ -295,7 +295,7 @@ fn a_process_that_the_daemon_may_not_kill_is_reported_and_its_node_does_not_vote
     kill_both(&client);
     stage.cluster.node(&master).ask(&["step-down", "--for", "1s"]);
 
-    let named = format!("process {sleeper} (sleep 600)");
+    let named = format!("process {sleeper} (sleep)");
     stage.cluster.until("the master's status names the process", |view| {
         let report = report(view, &master)?;
         let is_named = report.objections.iter().any(|objection| objection.contains(&named));

@@ -31,7 +31,7 @@ use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
 use quorate_supervisor::{exec, resume_timer};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::journal;
+use quorate_system::{journal, kill};
 
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 
@@ -124,6 +124,11 @@ impl<'a> RunClient<'a> {
             );
         }
         if let Some(warning) = resume_timer::warning() {
+            print(Level::Warn, &warning);
+        }
+        if self.options.role == RunWhile::Master
+            && let Some(warning) = kill::warning_about(self.options.cmd[0].as_ref())
+        {
             print(Level::Warn, &warning);
         }
 

@@ -804,6 +804,11 @@ codes! {
             "A former master is not known to have cleaned up, and may still hold a resource.",
             "Start the daemon there, and repair a `backup` hook or `stop` that fails. If the node \
              holds nothing, run quorate fence-confirm NODE on the master.";
+        KillRefused = "kill-refused":
+            "A former master may not kill its program, which runs as another user, as under sudo. \
+             A second copy may be running beside the master's.",
+            "Kill the named processes as root, or reboot that node. Then start the program \
+             without sudo, under root or under its own user.";
         Suspended = "suspended":
             "Maintenance stops everything that runs as master, on all nodes.",
             "Nothing, if that was intended; quorate maintenance off ends it.";

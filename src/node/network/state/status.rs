@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::LinkState;
 use quorate_config::wire::findings::SelfReport;
 use quorate_config::wire::words::Dialing;
@@ -112,14 +113,28 @@ impl NetworkState {
         }
     }
 
-    /// Returns the problems that each connected peer has reported about itself.
+    /// Returns the problems that each connected peer has reported about itself. Of a peer that has
+    /// disconnected, only a refused kill remains.
     pub(crate) fn self_reports(&self) -> BTreeMap<String, SelfReport> {
         let mut reports = BTreeMap::new();
+        for (peer, finding) in lock(&self.refused_kills).iter() {
+            let report = SelfReport { findings: vec![finding.clone()], ..SelfReport::default() };
+            reports.insert(peer.to_string(), report);
+        }
         for session in lock(&self.inbound).values() {
             if let Some(report) = lock(&session.self_report).clone() {
                 reports.insert(session.peer.to_string(), report);
             }
         }
         reports
+    }
+
+    /// Remembers whether `report`, the latest from `peer`, has a finding about a refused kill.
+    pub(crate) fn note_refused_kill(&self, peer: &NodeId, report: &SelfReport) {
+        let mut refused_kills = lock(&self.refused_kills);
+        match report.findings.iter().find(|it| it.is(Code::KillRefused)) {
+            Some(finding) => refused_kills.insert(peer.clone(), finding.clone()),
+            None => refused_kills.remove(peer),
+        };
     }
 }

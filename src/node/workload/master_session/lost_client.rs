@@ -29,6 +29,7 @@ use crate::core::lease_holders::KillDeadline;
 use crate::events::logger::repeated;
 use crate::workload::process_search;
 use crate::workload::reaper::Reaper;
+use crate::workload::survivors::SurvivorReport;
 
 /// The interval between checks of a program whose processes are invisible to this daemon, for
 /// example because they run in a container.
@@ -97,10 +98,10 @@ impl MasterSession {
             // Report any processes that have survived the kill, but only after this node's
             // mastership has ended. While the node is still master, they do no harm.
             let has_term_ended = self.driver.acting().term_at(clock::now()) != Some(due.term);
-            if let Some(message) = reaper.survivors()
+            if let Some(report) = reaper.survivors()
                 && has_term_ended
             {
-                self.survivors.report(self.id, Some(message));
+                self.survivors.report(self.id, Some(report));
             }
 
             if self.driver.kill_deadline(self.id).is_none() {
@@ -123,7 +124,7 @@ impl MasterSession {
             due.term.0
         );
         log::error!("{message}; this node will not vote until they have exited");
-        self.survivors.report(self.id, Some(message));
+        self.survivors.report(self.id, Some(SurvivorReport::Unconfirmed(message)));
 
         let mut incoming = end.incoming();
         while self.driver.kill_deadline(self.id).is_some() {
@@ -176,18 +177,22 @@ impl MasterSession {
             // mastership has ended. While the node is still master, they do no harm.
             let has_term_ended = self.driver.acting().term_at(now) != Some(due.term);
             if has_term_ended && let Some(found) = groups.first() {
-                let kill_error = kill_error
+                let refusal = kill_error
                     .map(|error| format!("; cannot kill them ({error}): kill them by hand"));
                 let message = format!(
                     "processes of an earlier term are still alive: {}{}",
                     found.group,
-                    kill_error.unwrap_or_default()
+                    refusal.as_deref().unwrap_or_default()
                 );
                 repeated(
                     Level::Error,
                     format!("{message}; this node will not vote until they have exited"),
                 );
-                self.survivors.report(self.id, Some(message));
+                let report = match refusal {
+                    Some(_) => SurvivorReport::KillRefused(message),
+                    None => SurvivorReport::Unconfirmed(message),
+                };
+                self.survivors.report(self.id, Some(report));
             }
 
             // No wake-up is expected here. The call only serves as a pause.
