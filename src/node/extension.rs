@@ -27,6 +27,7 @@ use quorate_config::wire::services::ServiceReport;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_supervisor::child_limits::ChildLimits;
+use quorate_system::trusted_path::Owners;
 
 use crate::control::Control;
 use crate::core::driver::Driver;
@@ -37,9 +38,10 @@ use crate::peer_requests::PeerRequests;
 pub struct ExtensionSpec {
     /// Starts the extension, and registers its handlers for requests from other nodes.
     pub start: fn(&ExtensionContext<'_>) -> Arc<dyn Extension>,
-    /// Takes a node's settings and the text of a valid cluster.yaml, and lists what this machine
-    /// lacks to run that configuration. It works without a running daemon.
-    pub inspect: fn(&NodeSettings, &str) -> Vec<String>,
+    /// Takes a node's settings, the text of a valid cluster.yaml and the accounts that the daemon
+    /// trusts, and lists what this machine lacks to run that configuration. It works without a
+    /// running daemon.
+    pub inspect: fn(&NodeSettings, &str, Owners) -> Vec<String>,
 }
 
 /// The parts of the daemon that an extension can use when it starts.

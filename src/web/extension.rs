@@ -35,7 +35,7 @@ use super::{listener, url_check};
 
 /// The extension that starts the web interface. The monitoring extension must be started first.
 pub(crate) const EXTENSION: ExtensionSpec =
-    ExtensionSpec { start: |context| WebInterface::start(context), inspect: |_, _| Vec::new() };
+    ExtensionSpec { start: |context| WebInterface::start(context), inspect: |_, _, _| Vec::new() };
 
 /// How long `quorate web status` waits for other nodes.
 const REPORTS_WITHIN: Duration = Duration::from_secs(2);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use quorate_config::settings::cluster::ClusterDocument;
@@ -12,6 +13,7 @@ use quorate_config::settings::suggest::is_same;
 use quorate_config::settings::{FileKind, cluster, kind_of, node_check, service};
 use quorate_config::wire::control::SCHEMA;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::trusted_path::Owners;
 use quorate_system::{time_zone, trusted_path, watchdog_device};
 use serde::Serialize;
 
@@ -169,7 +171,12 @@ fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
 
     // Print a warning for each thing that cluster.yaml needs, but that is missing on this machine.
     let node = node::parse(&own, &name_of(config)).map_err(config_failure)?.located_at(config);
-    for missing in super::daemon_extensions().iter().flat_map(|it| (it.inspect)(&node, &body)) {
+    // The daemon has written cluster.yaml, and may run as another user than this command.
+    let of_daemon = document.metadata().map(|it| Owners::RootAnd(it.uid()));
+    let owners = of_daemon.unwrap_or_else(|_| Owners::of_this_process());
+    for missing in
+        super::daemon_extensions().iter().flat_map(|it| (it.inspect)(&node, &body, owners))
+    {
         console.print(&format!("  warning: {missing}\n"))?;
     }
 

@@ -19,6 +19,7 @@ use quorate_node::control::Control;
 use quorate_node::extension::{Extension, ExtensionCall, ExtensionSpec, HttpRoutes};
 use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::membership::ClusterConfig;
+use quorate_system::trusted_path::Owners;
 use serde::Deserialize;
 
 use crate::daemon::control::MonitorRequest;
@@ -162,10 +163,11 @@ impl Extension for Monitor {
 
 /// Returns a message for each secret file and time zone that the cluster.yaml `body` needs and that
 /// `node` lacks. Returns nothing if `body` is invalid.
-fn inspect(node: &NodeSettings, body: &str) -> Vec<String> {
+fn inspect(node: &NodeSettings, body: &str, owners: Owners) -> Vec<String> {
     let Ok(document) = ClusterDocument::committed(body) else { return Vec::new() };
     let Some(settings) = &FullSections::of(&document).monitoring else { return Vec::new() };
-    let context = ProbeContext::new(node, Default::default());
+    let mut context = ProbeContext::new(node, Default::default());
+    context.secret_owners = owners;
     let found =
         obstacles::of_machine(settings, &document.config.members, node.id.as_str(), &context);
     found.into_iter().map(|obstacle| obstacle.message).collect()

@@ -16,6 +16,7 @@ use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_system::trusted_path::Owners;
 use quorate_system::trusted_path::volume::secret_path::SecretPath;
 
 use super::ClientError;
@@ -56,6 +57,8 @@ pub struct DeliveryFallbacks {
 pub struct ProbeContext {
     /// The directories in which cluster.yaml may refer to secret files.
     pub secret_directories: Vec<PathBuf>,
+    /// The accounts that may own a secret file on a volume that others can write.
+    pub secret_owners: Owners,
     /// The files that are searched for root certificates, in order.
     pub bundles: Vec<PathBuf>,
     /// The cached addresses and secret files that alert deliveries use during an outage. `None` for
@@ -86,6 +89,7 @@ impl ProbeContext {
 
         Self {
             secret_directories: settings.secret_directories(),
+            secret_owners: Owners::of_this_process(),
             bundles,
             fallbacks: None,
             policy: settings.checks.clone(),
@@ -146,8 +150,9 @@ impl ProbeContext {
         // captures owned copies, because an alert delivery runs it on another thread.
         let owned_path = path.clone();
         let allowed = self.secret_directories.clone();
+        let owners = self.secret_owners;
         let read = move || -> io::Result<Option<String>> {
-            let resolve = |path: &Path| SecretPath::resolve(path, &allowed);
+            let resolve = |path: &Path| SecretPath::resolve(path, &allowed, owners);
             let Some(real) = within(&owned_path, &allowed, resolve) else { return Ok(None) };
             read_open_text(real?.open()?).map(Some)
         };

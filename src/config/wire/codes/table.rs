@@ -960,7 +960,8 @@ codes! {
             "Check the routes, firewall and name servers of that node.";
         SecretMissing = "secret-missing":
             "This node cannot read a file that a check or a contact names.",
-            "Copy the file to this node, readable by the daemon's user.";
+            "Copy the file to this node, readable by the daemon's user. On a volume that others \
+             can write, only that user or root may own or write the file and its directories.";
         ZoneMissing = "zone-missing":
             "This node cannot find the time zone of a maintenance window, a schedule or a contact.",
             "Install the package tzdata (tzdata-legacy for a former name) and restart the daemon, \

@@ -2,7 +2,7 @@
 //! accounts can write (R303). Such an account could otherwise make the path lead to the node's key.
 //!
 //! Unlike [`super::open`], this module checks nothing outside such a volume, and follows the links
-//! of root and of this process's user. A mounted Kubernetes Secret needs both:
+//! of root and of the daemon's user. A mounted Kubernetes Secret needs both:
 //!
 //! - Each of its files is a link `NAME -> ..data/NAME`, and `..data` is a link to a directory. The
 //!   kubelet creates these links as root (pkg/volume/util/atomic_writer.go).
@@ -33,6 +33,8 @@ pub struct SecretPath {
     path: PathBuf,
     /// The entries of `path`, beginning with the root directory.
     entries: Vec<Entry>,
+    /// Root and the daemon's user.
+    owners: Owners,
 }
 
 #[derive(Debug)]
@@ -59,10 +61,10 @@ impl SecretPath {
     ///
     /// # Errors
     /// Returns the system's error, or one that wraps an `UntrustedPath`.
-    pub fn resolve(path: &Path, directories: &[PathBuf]) -> io::Result<Self> {
+    pub fn resolve(path: &Path, directories: &[PathBuf], owners: Owners) -> io::Result<Self> {
         let root =
             Entry { file: open_entry(CWD, "/".as_ref(), OFlags::PATH)?, top: TopWriters::Owner };
-        let mut resolved = Self { path: "/".into(), entries: vec![root] };
+        let mut resolved = Self { path: "/".into(), entries: vec![root], owners };
         let mut remaining = reversed_components(&absolute(path));
         let mut links = 0;
 
@@ -94,7 +96,7 @@ impl SecretPath {
 
         // The entry may have been replaced since `resolve` checked it.
         let file = open_entry(&directory.file, name, READING)?;
-        directory.top.check(&self.path, &file.metadata()?)?;
+        directory.top.check(&self.path, &file.metadata()?, self.owners)?;
         Ok(file)
     }
 
@@ -114,9 +116,9 @@ impl SecretPath {
 
         // Only root can mount a volume, so a top may have any owner and mode.
         let top = if meta.is_dir() && is_top {
-            TopWriters::of(&path, &meta, directories)
+            TopWriters::of(&path, &meta, directories, self.owners)
         } else {
-            directory.top.check(&path, &meta)?;
+            directory.top.check(&path, &meta, self.owners)?;
             directory.top
         };
 
@@ -144,11 +146,11 @@ impl AsRef<Path> for SecretPath {
 
 impl TopWriters {
     /// Classifies the top at `path`, whose metadata is `meta`.
-    fn of(path: &Path, meta: &Metadata, directories: &[PathBuf]) -> Self {
+    fn of(path: &Path, meta: &Metadata, directories: &[PathBuf], owners: Owners) -> Self {
         // A top that only its owner can write is no more open than an ordinary directory.
         let is_private = |user_id| has_private_group(path, meta, user_id);
         let is_shared = meta.mode() & (WRITABLE_BY_GROUP | WRITABLE_BY_OTHERS) != 0
-            && check_entry(path, meta, Owners::of_this_process(), is_private).is_err();
+            && check_entry(path, meta, owners, is_private).is_err();
         if !is_shared {
             return Self::Owner;
         }
@@ -162,7 +164,7 @@ impl TopWriters {
     }
 
     /// Checks the entry at `path`, which lies below such a top.
-    fn check(self, path: &Path, meta: &Metadata) -> io::Result<()> {
+    fn check(self, path: &Path, meta: &Metadata, owners: Owners) -> io::Result<()> {
         let is_checked = match self {
             Self::Owner => false,
             Self::Suppliers => meta.is_symlink(),
@@ -173,12 +175,11 @@ impl TopWriters {
         }
 
         // The usual advice is `chown`, which would make a planted link trusted.
-        check_entry(path, meta, Owners::of_this_process(), |_| false).map_err(|why| {
+        check_entry(path, meta, owners, |_| false).map_err(|why| {
             let message = format!("{}, on a volume that others can write", why.message);
-            io::Error::other(rejection(
-                message,
-                "create it anew as the daemon's user, with umask 077",
-            ))
+            let advice =
+                format!("create {} anew as the daemon's user, with umask 077", path.display());
+            io::Error::other(rejection(message, advice))
         })
     }
 }

@@ -83,3 +83,19 @@ fn own_files_kubernetes_secrets_and_files_off_such_a_volume_are_read() {
     let Some(lines) = sent_lines(script) else { return };
     assert_eq!(lines, ["own", "kubernetes", "kubernetes", "folder", "team", "host"]);
 }
+
+#[test]
+fn config_check_as_root_judges_a_secret_file_as_the_daemon_does() {
+    let script = r#"
+        as anna sh -c 'mkdir volume/secrets; echo own > volume/secrets/token'
+        send volume/secrets/token
+        await grep -q secrets/token volume/state/cluster.yaml
+
+        for owner in anna eve; do
+            chown $owner volume/secrets
+            quorate --home volume config check 2>&1 | grep -c 'volume that others' || true
+        done
+    "#;
+    let Some(lines) = sent_lines(script) else { return };
+    assert_eq!(lines, ["own", "0", "1"]);
+}
