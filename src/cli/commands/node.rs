@@ -260,7 +260,7 @@ pub(super) const ADD: CommandSpec = CommandSpec {
             line that `quorate init` printed on that machine from standard input: `ssh\n\
             delta quorate init | quorate node add -`. The node starts as an observer; with\n\
             role=voter or role=witness it gets its vote as soon as it is up to date, in a\n\
-            second step that waits at most --wait.",
+            second step that waits at most --wait for that.",
     exits: CHANGING,
     examples: "ssh delta quorate init | quorate node add -",
     ..spec("node add", Nodes, "add a node, as an observer first", |args| {
