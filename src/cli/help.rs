@@ -147,8 +147,11 @@ pub const GROUP_TITLES: &[(CommandGroup, &str)] = &[
 /// The commands that most people need, by task.
 const COMMON: [(&str, &[&str]); 5] = [
     ("Set up a cluster", &["demo", "init", "invite", "join"]),
+    (
+        "Leader election for your own programs and cron jobs",
+        &["serve", "run", "is-master", "job list"],
+    ),
     ("Run services on the master", &["service add", "service pull", "service list"]),
-    ("Leader election for your own programs and cron jobs", &["run", "is-master", "job list"]),
     (
         "Monitor and alert",
         &[
@@ -169,22 +172,33 @@ const COMMON: [(&str, &[&str]); 5] = [
 
 /// Returns the text of `quorate --help`, which lists the common commands.
 pub fn overview() -> String {
-    let sections =
-        COMMON.map(|(title, names)| section(title, names.iter().copied().filter_map(find)));
+    let sections = COMMON.map(|(title, names)| {
+        section(title, names.iter().copied().filter_map(find).map(common_line))
+    });
     let more = "\nAll commands: quorate help --all. Those of one noun: quorate help service\n";
     framed(&(sections.concat() + more))
+}
+
+/// Formats a line of `quorate --help`. That page lists `serve` as a way to run a program.
+fn common_line(spec: &CommandSpec) -> String {
+    if spec.name == "serve" {
+        overview_line("serve -- CMD", "run a node, and CMD only while it is master")
+    } else {
+        summary_line(spec)
+    }
 }
 
 /// Returns the text of `quorate help --all`, which lists all commands and their aliases.
 pub fn full_overview() -> String {
     let mut text = String::new();
     for (group, title) in GROUP_TITLES {
-        text.push_str(&section(title, commands::all().filter(|spec| spec.group == *group)));
+        let specs = commands::all().filter(|spec| spec.group == *group);
+        text.push_str(&section(title, specs.map(summary_line)));
     }
 
     text.push_str("\nOther names\n");
     for (name, meaning) in alias::described() {
-        text.push_str(&format!("  {name:<18} {meaning}\n"));
+        text.push_str(&overview_line(name, &meaning));
     }
 
     framed(&format!("{text}\n{}\n", alias::RULES))
@@ -192,8 +206,8 @@ pub fn full_overview() -> String {
 
 /// Formats a section of the overview. Returns an empty string if this build has none of the
 /// section's commands.
-fn section(title: &str, specs: impl Iterator<Item = &'static CommandSpec>) -> String {
-    let lines: String = specs.map(summary_line).collect();
+fn section(title: &str, lines: impl Iterator<Item = String>) -> String {
+    let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("\n{title}\n{lines}") }
 }
 
@@ -217,7 +231,11 @@ fn framed(sections: &str) -> String {
 }
 
 fn summary_line(spec: &CommandSpec) -> String {
-    format!("  {:<18} {}\n", spec.name, spec.summary)
+    overview_line(spec.name, spec.summary)
+}
+
+fn overview_line(typed: &str, meaning: &str) -> String {
+    format!("  {typed:<18} {meaning}\n")
 }
 
 /// Returns the help page of a command.

@@ -332,6 +332,16 @@ fn the_short_overview_has_about_two_dozen_commands_and_points_to_the_others() {
 }
 
 #[test]
+fn the_short_overview_lists_serve_first_among_the_ways_to_run_a_program() {
+    let overview = output("--help");
+    let position = |typed: &str| overview.find(&format!("\n  {typed}  ")).expect(typed);
+
+    for other in ["run", "service add"] {
+        assert!(position("serve -- CMD") < position(other), "{overview}");
+    }
+}
+
+#[test]
 fn every_help_page_begins_with_valid_examples_of_its_command() {
     for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         let page = help::page(topic);
