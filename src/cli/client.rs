@@ -32,6 +32,9 @@ pub const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const OLDER_DAEMON: &str = "the daemon runs an older release, which does not support this command: \
                             upgrade it, or restart it if it was upgraded";
 
+/// The advice for a user who has looked for a node only at the default paths.
+const HOME_ADVICE: &str = "If it was started with --home DIR, add that flag here too";
+
 /// The reason why a request to the daemon failed.
 #[derive(Debug)]
 pub enum ClientError {
@@ -66,11 +69,17 @@ pub enum ClientError {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotRunning(ResolvedPath { path, origin, .. }) => write!(
-                f,
-                "cannot connect to the daemon at {} (from {origin}): is it running?",
-                path.display()
-            ),
+            Self::NotRunning(ResolvedPath { path, origin, named_files, .. }) => {
+                let path = path.display();
+                write!(
+                    f,
+                    "cannot connect to the daemon at {path} (from {origin}): is it running?"
+                )?;
+
+                // A user who has chosen a path with a flag or a variable needs no advice on paths.
+                let is_chosen = origin.starts_with(['-', '$']) || named_files.is_some();
+                if is_chosen { Ok(()) } else { write!(f, " {HOME_ADVICE}") }
+            }
             Self::Denied(ResolvedPath { path, origin, .. }) => write!(
                 f,
                 "permission denied for {} (from {origin}): run the command as root or as a member \

@@ -112,8 +112,8 @@ fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Fail
 
     if failure.exit == Exit::Unreachable && is_client && !has_node {
         failure.message += &with_paths(
-            "\nNo node is set up here: see `quorate init --help` or `quorate join --help`. To \
-             reach a node on another machine, see remote.md",
+            "\nNo node is set up here at the default paths: see `quorate init --help` or `quorate \
+             join --help`. To reach a node on another machine, see remote.md",
         );
         let advice = "\nIf the daemon was started with variables or flags, its log says why it \
                       has not set up the node: {log}";

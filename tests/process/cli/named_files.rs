@@ -1,6 +1,10 @@
-//! Tests that a command which names one node's files does not reach another node's daemon.
+//! Tests that a command which names one node's files does not reach another node's daemon, and of
+//! the advice for a command that names no files.
 
 use std::path::Path;
+
+use quorate_cli::client::ClientError;
+use quorate_config::settings::paths::{Flags, Paths};
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, run};
@@ -29,5 +33,25 @@ fn a_daemon_is_refused_unless_it_uses_the_named_files() {
             ask(&stopped.nodes[0].home, command).refused(69, &["belongs to another node", flag]);
         }
         ask(Path::new("/no/such/node"), "is-master").refused(69, &["belongs to another node"]);
+    }
+}
+
+/// The test only formats the error, because a real daemon may be listening at the default paths.
+#[test]
+fn the_error_for_an_absent_daemon_suggests_home_unless_the_user_has_chosen_a_path() {
+    let suggests_home = |flags: &Flags, variable: &str, euid| {
+        let paths = Paths::resolve(flags, |name| (name == variable).then(|| "/a".into()), euid);
+        ClientError::NotRunning(paths.socket).to_string().contains("--home DIR")
+    };
+
+    for euid in [0, 1000] {
+        for variable in ["HOME", "XDG_RUNTIME_DIR"] {
+            assert!(suggests_home(&Flags::default(), variable, euid));
+        }
+        for variable in ["QUORATE_HOME", "QUORATE_SOCKET", "QUORATE_CONFIG"] {
+            assert!(!suggests_home(&Flags::default(), variable, euid));
+        }
+        let home = Flags { home: Some("a".into()), ..Flags::default() };
+        assert!(!suggests_home(&home, "HOME", euid));
     }
 }

@@ -23,7 +23,8 @@ pub(super) fn not_set_up(facts: &Facts) -> Option<Finding> {
 
     let config = facts.files.iter().find(|file| file.purpose == Purpose::Config)?;
     let message = format!("no node is set up here: {} does not exist", config.path.display());
-    let advice = "as root, create a cluster with quorate init --cluster NAME --start, or join one \
+    let advice = "for a node that was started with --home DIR, add that flag here too. Otherwise, \
+                  as root, create a cluster with quorate init --cluster NAME --start, or join one \
                   with quorate join TOKEN --start. If the daemon was started with variables or \
                   flags, its log says why it has not set up the node";
     Some(Finding::new(Weight::Problem, Code::DaemonDown, message, advice))
