@@ -17,8 +17,8 @@ use crate::init_service::{self, DAEMON, RUNNER};
 pub struct Guess {
     /// The command lines that get this hint, as comma-separated patterns such as `history
     /// --since|--until`. A pattern has to match the start of the command line. In a pattern, `a|b`
-    /// matches either word, and `*` matches any word. A flag may appear anywhere on the command
-    /// line.
+    /// matches either word, and `*` matches any word. A flag may appear anywhere before `--`,
+    /// with or without `=VALUE`.
     pub typed: &'static str,
     /// The hint to print. `{}` is replaced with the first word of the command line. The other
     /// placeholders depend on the init system: see `fill_in`.
@@ -29,7 +29,8 @@ const fn guess(typed: &'static str, advice: &'static str) -> Guess {
     Guess { typed, advice }
 }
 
-/// All known guesses. The first entry that matches is used.
+/// All known guesses. The entry that matches earliest on the command line is used, and among
+/// several such entries the first one.
 pub static GUESSES: &[Guess] = &[
     // The daemon
     guess(
@@ -44,7 +45,47 @@ pub static GUESSES: &[Guess] = &[
          After you have edited a service file: {reload}",
     ),
     guess("reload, config reload", "To reload the daemon: {reload}"),
-    guess("serve --secret", "Put the secret into QUORATE_SECRET, or use --secret-file"),
+    guess(
+        "serve --secret|--initial-cluster-token|--encrypt|-encrypt",
+        "Put the secret into QUORATE_SECRET, or use --secret-file",
+    ),
+    guess(
+        "serve --data-dir|-data-dir|--datadir|--data|--config-dir|-config-dir",
+        "For one directory with all files of this node: quorate serve --home DIR",
+    ),
+    guess(
+        "serve --initial-cluster|--initial-cluster-state|--retry-join|-retry-join|-join, \
+         serve --bootstrap|-bootstrap|--bootstrap-expect|-bootstrap-expect",
+        "To found a cluster, with one QUORATE_SECRET on all nodes: \
+         quorate serve --peers a=HOST,b=HOST,c=HOST\n\
+         To join a running one, with a token from `quorate invite`: quorate serve --join TOKEN",
+    ),
+    guess(
+        "serve --initial-advertise-peer-urls|--advertise-addr|--advertise-address|-advertise",
+        "For the address at which the other nodes connect: quorate serve --advertise HOST:PORT",
+    ),
+    guess(
+        "serve --listen-peer-urls|--bind|-bind|--bind-addr|--raft-addr|--port",
+        "For the address on which this node listens: quorate serve --listen HOST:PORT",
+    ),
+    guess(
+        "serve --listen-client-urls|--advertise-client-urls|--client|-client|--http-addr",
+        "For the address of the HTTP server: quorate serve --http HOST:PORT",
+    ),
+    guess(
+        "serve --address|--addr|--ip|--vip",
+        "For a floating address that follows CMD: quorate serve address=IP -- CMD\n\
+         For this node's own address: quorate serve --advertise HOST:PORT",
+    ),
+    guess(
+        "serve --stop|--user|--dir|--env|--env-file|--check|--health",
+        "The settings of CMD are keys, see configuration.md: \
+         quorate serve stop=2m run.user=NAME -- CMD",
+    ),
+    guess(
+        "serve --exec|--command|--cmd|--run",
+        "The program comes last, after `--`: quorate serve -- CMD",
+    ),
     guess("daemon|agent|server", "To run the daemon: quorate serve"),
     guess(
         "log|logs|tail|journal|audit, service|node log|logs|tail",
@@ -60,6 +101,10 @@ pub static GUESSES: &[Guess] = &[
         "status|doctor|events|history|incidents|report|master -o|--output|--format, \
          * list|show -o|--output|--format",
         "For output that programs read: --json",
+    ),
+    guess(
+        "status *",
+        "For one service: quorate service show NAME\nFor one node: quorate node show NAME",
     ),
     guess(
         "get|describe|inspect node|nodes|service|services|check|checks|contact|contacts|job|jobs",
@@ -79,21 +124,21 @@ pub static GUESSES: &[Guess] = &[
         "To create a cluster: quorate init --cluster NAME --start",
     ),
     guess(
-        "token|add-node|add-member|add-peer, node|cluster invite|join|token",
+        "token|add-node|add-member|add-peer, node|cluster invite|join|token, \
+         member|members|peer|peers add",
         "For a token: quorate invite\nThen, on the new machine: quorate join TOKEN --start",
     ),
     guess("invite --witness|--observer|--voter", "To name the role: quorate invite --role ROLE"),
     guess("witness", "To add a witness: quorate invite --role witness"),
     guess(
         "leave|evict|kick|decommission|force-leave|remove-node|remove-member|remove-peer, \
-         node|cluster leave",
+         node|cluster leave, member|members|peer|peers remove|rm|delete, operator raft remove-peer",
         "To take a machine out of the cluster for good: quorate node remove NAME",
     ),
     guess(
         "reset|wipe|destroy|purge, node|cluster reset|wipe|destroy",
         "To discard a node or a cluster, see \"How do I start over?\" in faq.md",
     ),
-    guess("member|members|peer|peers|hosts", "To list the machines: quorate node list"),
     guess("leader|primary|who|whoami", "For the master's name: quorate master"),
     guess(
         "wait --leader|--master|--primary, wait leader|master|primary",
@@ -109,21 +154,27 @@ pub static GUESSES: &[Guess] = &[
          A program gets the term in QUORATE_TERM: see leader-election.md",
     ),
     guess(
-        "cluster|info|state|health|ps|top|watch|quorum|overview",
+        "cluster|info|state|health|ps|top|watch|quorum|overview|endpoint, operator autopilot",
         "For the state of the cluster: quorate status",
     ),
     guess(
-        "diagnose|debug|ping, node test|ping|check",
+        "diagnose|debug|ping|alarm, node test|ping|check",
         "To examine a node, run this on that node: quorate doctor",
     ),
     guess(
-        "failover|switchover|failback|handover|takeover|move|migrate|switch|elect, \
-         service|resource move|migrate|failover|relocate|ban, node master",
+        "failover|switchover|failback|handover|takeover|move|migrate|switch|elect|move-leader, \
+         service|resource move|migrate|failover|relocate|ban, node master, \
+         operator raft transfer-leader",
         "To move mastership, and all services with it: quorate transfer [NODE]",
     ),
     guess(
-        "promote",
+        "promote, member promote",
         "To make a node master: quorate transfer NODE\nTo give a node a vote: quorate node promote NAME",
+    ),
+    guess("member update", "To change a node's entry: quorate node set NAME KEY=VALUE"),
+    guess(
+        "member|members|peer|peers|hosts, operator raft",
+        "To list the machines: quorate node list",
     ),
     guess("stepdown|resign", "To give up mastership: quorate step-down"),
     guess(
@@ -238,13 +289,25 @@ pub fn advice(arguments: &[OsString]) -> Option<String> {
     let first = words.first_mut()?;
     *first = alias::singular(first).to_owned();
 
+    // The parser reports only the first unknown flag, so the hint has to be about that one. Add
+    // one flag at a time, until a guess matches.
     let first = &words[0];
-    for guess in GUESSES {
-        if guess.typed.split(',').any(|pattern| matches_pattern(pattern, &words, arguments)) {
+    let flags = flag_names(arguments);
+    for count in 0..=flags.len() {
+        let is_match = |pattern| matches_pattern(pattern, &words, &flags[..count]);
+        if let Some(guess) = GUESSES.iter().find(|guess| guess.typed.split(',').any(is_match)) {
             return Some(fill_in(guess.advice, first, init_service::daemon_init()));
         }
     }
     commands_with_verb(first)
+}
+
+/// Returns the flags in `arguments`, without their values. Those after `--` belong to another
+/// program, and are left out.
+fn flag_names(arguments: &[OsString]) -> Vec<&str> {
+    let own = arguments.iter().take_while(|word| *word != "--").filter_map(|word| word.to_str());
+    let flags = own.filter(|word| word.starts_with('-'));
+    flags.map(|flag| flag.split_once('=').map_or(flag, |(name, _)| name)).collect()
 }
 
 /// Replaces the placeholders in `advice`. `verb` is the first word of the command line, and `init`
@@ -277,14 +340,13 @@ pub fn fill_in(advice: &str, verb: &str, init: Option<Init>) -> String {
 }
 
 /// Returns whether a command line matches one pattern of `Guess::typed`. `words` is the command
-/// line without its flags, and `arguments` is the complete command line.
-fn matches_pattern(pattern: &str, words: &[String], arguments: &[OsString]) -> bool {
+/// line without its flags, and `flags` has the names of those.
+fn matches_pattern(pattern: &str, words: &[String], flags: &[&str]) -> bool {
     let mut words = words.iter();
     pattern.split_whitespace().all(|part| {
         let mut choices = part.split('|');
         if part.starts_with('-') {
-            // A flag may appear anywhere on the command line.
-            choices.any(|flag| arguments.iter().any(|it| it == flag))
+            choices.any(|flag| flags.contains(&flag))
         } else {
             // A part of the pattern that is not a flag has to match the next word.
             words.next().is_some_and(|word| part == "*" || choices.any(|it| it == word))

@@ -10,7 +10,7 @@ use quorate_cli::{help, parse};
 use quorate_config::settings::masks;
 use quorate_system::init::Init;
 
-use super::args::{assert_usage_errors, output};
+use super::args::{assert_usage_errors, complaint, output};
 
 /// Asserts that the command line `line` is parsed as `command` with the given operands.
 #[track_caller]
@@ -97,6 +97,57 @@ fn a_commonly_expected_command_fails_with_advice_on_what_to_type_instead() {
         "reset",
     ];
     assert_usage_errors("usage/expected", &lines);
+}
+
+#[test]
+fn a_command_or_flag_of_etcd_or_consul_fails_with_advice_on_its_counterpart() {
+    for (line, counterpart) in [
+        ("endpoint health", "status"),
+        ("endpoint status --cluster -w table", "status"),
+        ("move-leader 8e9e05c52164694d", "transfer"),
+        ("member add delta --peer-urls=http://10.0.0.4:2380", "invite"),
+        ("member list", "node list"),
+        ("member remove delta", "node remove"),
+        ("member promote delta", "node promote"),
+        ("operator raft list-peers", "node list"),
+        ("operator raft remove-peer -id=delta", "node remove"),
+        ("operator raft transfer-leader", "transfer"),
+        ("status main", "service show"),
+        ("--home a status web --json", "service show"),
+        ("serve --address 10.0.0.100 -- ./worker", "serve address=IP -- CMD"),
+        ("serve --stop 2m -- ./worker", "serve stop=2m"),
+        ("serve --data-dir a", "serve --home"),
+        ("serve --name a --data-dir=a", "serve --home"),
+        ("serve --initial-cluster a=http://10.0.0.1:2380", "serve --peers"),
+        ("serve --retry-join 10.0.0.1", "serve --peers"),
+        ("serve -bootstrap-expect=3", "serve --peers"),
+        ("serve --initial-advertise-peer-urls http://10.0.0.1:2380", "serve --advertise"),
+        // Of several unknown flags, both the error and the advice are about the first.
+        ("serve --listen-peer-urls http://10.0.0.1:2380 --data-dir a", "serve --listen"),
+    ] {
+        let message = complaint(line);
+        assert!(message.contains(&format!(": quorate {counterpart}")), "{line}: {message}");
+    }
+}
+
+#[test]
+fn advice_quotes_no_value_and_ignores_the_flags_of_another_program() {
+    for line in ["serve --initial-cluster-token=hunter1", "serve -encrypt hunter1"] {
+        let message = complaint(line);
+        assert!(message.contains("QUORATE_SECRET") && !message.contains("hunter1"), "{message}");
+    }
+
+    let message = complaint("serve stop=30 -- ./worker --data-dir a");
+    assert!(!message.contains("--home"), "{message}");
+}
+
+#[test]
+fn every_serve_command_that_advice_suggests_is_valid() {
+    for line in GUESSES.iter().flat_map(|guess| guess.advice.lines()) {
+        let Some((_, rest)) = line.split_once(": quorate serve") else { continue };
+        let typed = format!("serve{}", rest.replace("=IP", "=192.0.2.10"));
+        parse::parse(typed.split(' ').map(OsString::from)).expect(line);
+    }
 }
 
 #[test]
