@@ -14,7 +14,7 @@ const SERVICES = [
   ['Office', 'Name server', 'dns', 'example.net'],
 ];
 const UNUSUAL = {
-  1: { state: 'down', reason: 'HTTP 502 Bad Gateway', since_ms: 260e3, down_at: ['alpha', 'bravo', 'charlie'], up_at: [], latency_us: null, incident: 1 },
+  1: { state: 'down', reason: 'HTTP 502 Bad Gateway', since_ms: 260e3, down_at: ['a', 'b', 'c'], up_at: [], latency_us: null, incident: 1 },
   3: { state: 'warning', reason: 'the certificate expires in 9 days', since_ms: 5 * DAY },
   8: { state: 'down', planned: true, silenced_until: new Date(Date.now() + 3600e3), since_ms: 600e3, latency_us: null },
 };
@@ -23,7 +23,7 @@ function check(index) {
   const [group, name, kind, target] = SERVICES[index % SERVICES.length], site = Math.floor(index / SERVICES.length);
   return {
     name: site ? `${name} ${site + 1}` : name, group, kind, target, node: null, state: 'up', incident: null,
-    since: new Date(Date.now() - 260e3), since_ms: (3 + index * 7 % 40) * DAY, up_at: ['alpha', 'bravo', 'charlie'], down_at: [], unknown_at: [],
+    since: new Date(Date.now() - 260e3), since_ms: (3 + index * 7 % 40) * DAY, up_at: ['a', 'b', 'c'], down_at: [], unknown_at: [],
     latency_us: kind === 'beat' ? null : { http: 84e3, tls: 31e3 }[kind] ?? 900 + 700 * (index % 7),
     uptime_24h_ppm: 997e3, uptime_30d_ppm: 999_800, ...UNUSUAL[index],
   };
@@ -41,7 +41,7 @@ export async function showExample(page, count) {
     const down_ms = downtimes(index, 90), sum = down_ms.reduce((one, other) => one + other);
     return { name, node: null, down_ms, latency_us: [], uptime_ppm: Math.floor(1e6 - sum / (90 * DAY) * 1e6) };
   });
-  await page.route(/\/checks$/, route => route.fulfill({ json: { master: 'alpha', isolated: [], checks } }));
+  await page.route(/\/checks$/, route => route.fulfill({ json: { master: 'a', isolated: [], checks } }));
   await page.route(/\/uptime\?step=\w+$/, route => route.fulfill({ json: { time: new Date(), step_ms: DAY, checks: series } }));
   await page.reload();
 }

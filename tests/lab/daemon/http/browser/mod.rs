@@ -11,6 +11,7 @@ use super::{founded, start_monitoring};
 use crate::lab::support::network::require;
 use crate::lab::support::weights;
 use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::load::await_room;
 use crate::support::shop::Shop;
@@ -35,7 +36,7 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     let nodes = cluster.nodes.iter().map(|node| {
         let line = node.line(&[]);
         let line: Vec<_> = line.iter().map(|word| word.to_string_lossy()).collect();
-        json!({"name": node.name, "http": node.http, "line": line})
+        json!({"name": node.name, "address": node.address, "http": node.http, "line": line})
     });
     let nodes = json!(nodes.collect::<Vec<_>>()).to_string();
     let script = format!("{SCRIPTS}/{script}");
@@ -115,8 +116,15 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
 #[test]
 fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
     await_room(weights::BROWSER);
-    let cluster = started(3, |_| String::new());
-    cluster.make_master("alpha");
+    // The nodes have the names of those in the README, and a program on their command line too.
+    let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
+        for (node, name) in nodes.iter_mut().zip(["a", "b", "c"]) {
+            node.name = name.to_owned();
+            node.arguments = ["--", "/bin/sleep", "600"].map(str::to_owned).into();
+        }
+    });
+    cluster.start();
+    cluster.make_master("a");
     let checks = "checks: [{name: job, beat: 1h}]\n";
     let _contact = Shop::with_webhook(&cluster.nodes[0], |_| checks.to_owned());
 

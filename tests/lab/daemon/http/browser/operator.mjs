@@ -7,7 +7,7 @@ export const PASSWORD = 'correct horse <u>battery';
 
 /** Enables the web listener at the port in the first parameter. Returns the `urls` of the nodes by name, and the one-time `link`. */
 export async function enableWeb() {
-  const [port] = parameters, url = `https://${nodes[0].http.split(':')[0]}:${port}`;
+  const [port] = parameters, url = `https://${nodes[0].address.split(':')[0]}:${port}`;
   const lines = (await quorate(nodes[0], 'web', 'enable', '--operator', 'anna', '--port', port, '--url', url)).trim().split('\n');
   const urls = Object.fromEntries(nodes.map(({ name }) => [name, /https:\S+\//.exec(lines.find(line => line.startsWith(name)))[0]]));
   return { urls, link: lines.at(-1).trim() };

@@ -3,12 +3,12 @@
 
 import assert from 'node:assert/strict';
 import { showExample } from './example.mjs';
-import { DESKTOP, audit, crash, nodes, parameters, play, quorate, sees } from './harness.mjs';
+import { DESKTOP, audit, crash, nodes, parameters, play, sees } from './harness.mjs';
 import { Operator, enableWeb } from './operator.mjs';
 
 const [, folder] = parameters;
-const [alpha] = nodes, { urls, link } = await enableWeb();
-const anna = await Operator.at(link.replace(urls.alpha, urls.charlie), DESKTOP), { page } = anna;
+const [master] = nodes, { urls, link } = await enableWeb();
+const anna = await Operator.at(link.replace(urls.a, urls.c), DESKTOP), { page } = anna;
 const rows = page.locator('.checks a');
 
 async function savePicture(name, height) {
@@ -42,12 +42,11 @@ await play({
 
   async 'the master dies, and another node takes over its service'() {
     await page.unrouteAll({ behavior: 'ignoreErrors' });
-    for (const node of nodes) await quorate(node, 'service', 'add', 'web', 'run.command=/bin/sleep 600');
     await page.reload();
     await anna.follow('Cluster');
-    await sees(page, 'running on alpha', 'Ready to take over: bravo, charlie');
-    await crash(alpha);
-    await sees(page, 'web is running on bravo; alpha is down', /Ready to take over: charlie$/, /silent for/, /Failover from alpha to bravo/);
+    await sees(page, 'running on a', 'Ready to take over: b, c');
+    await crash(master);
+    await sees(page, 'main is running on b; a is down', /Ready to take over: c$/, /silent for/, /Failover from a to b/);
     await audit(page);
     await savePicture('failover.png', 830);
   },
