@@ -86,6 +86,76 @@ fn a_later_master_respects_the_delay_of_a_transfer_between_two_other_nodes() {
     cluster.await_master(A);
 }
 
+/// Returns a cluster whose master is `c`, and whose node `b` has just been restarted.
+fn led_by_c_after_a_restart_of_b() -> TestCluster {
+    let mut cluster = led_for_long();
+    assert!(handed_over(&cluster.ask(A, transfer_to(C))));
+    cluster.await_master(C);
+    restart(&mut cluster, B);
+    cluster
+}
+
+fn restart(cluster: &mut TestCluster, node: usize) {
+    cluster.leave(node);
+    cluster.await_that("the daemon has exited", |cluster| !cluster.is_up(node));
+    cluster.restart(node);
+}
+
+/// Runs `cluster` until a node other than `c` acts as master, and returns that node.
+fn successor_of_c(cluster: &mut TestCluster) -> usize {
+    cluster.await_that("c has a successor", |cluster| cluster.acting().is_some_and(|it| it != C));
+    cluster.acting().expect("it was just seen")
+}
+
+/// Promises: P8
+/// R41
+#[test]
+fn after_a_rolling_restart_the_only_failback_goes_to_the_most_preferred_node() {
+    let mut cluster = led_by_c_after_a_restart_of_b();
+    cluster.run_for(DELAY / 2);
+    restart(&mut cluster, A);
+
+    // The delay of `b` has ended, and all nodes announce the failback that will really happen.
+    cluster.assert_only_acting(C, DELAY - SECOND * 2);
+    for node in [A, B, C] {
+        let next = pending(&cluster, node).expect("a failback to a is pending");
+        assert_eq!(next.to, configs::name(A));
+        assert!(next.left > SECOND, "{node}: {:?}", next.left);
+    }
+    assert_eq!(successor_of_c(&mut cluster), A);
+}
+
+/// Promises: P8
+/// R41
+#[test]
+fn a_preferred_node_that_keeps_restarting_postpones_a_failback_by_at_most_one_delay() {
+    for uptime in [DELAY * 3 / 10, DELAY * 6 / 10, DELAY * 9 / 10] {
+        let mut cluster = led_by_c_after_a_restart_of_b();
+        let limit = cluster.now() + DELAY * 2 + SECOND * 2;
+
+        while cluster.acting() != Some(B) {
+            assert!(cluster.now() < limit, "a restarts every {uptime:?}, and b still waits");
+            restart(&mut cluster, A);
+            cluster.run_for(uptime);
+        }
+    }
+}
+
+/// Promises: P8
+/// R41
+#[test]
+fn a_failback_does_not_wait_for_a_preferred_node_that_is_far_from_due() {
+    let mut cluster = led_for_long();
+    cluster.ask(A, step_down(DELAY * 6));
+    cluster.await_master(B);
+    cluster.run_for(SECOND);
+    assert!(handed_over(&cluster.ask(B, transfer_to(C))));
+
+    let moved = cluster.now();
+    assert_eq!(successor_of_c(&mut cluster), B);
+    assert!(cluster.now() - moved < DELAY + SECOND, "{:?}", cluster.now() - moved);
+}
+
 #[test]
 fn every_node_reports_the_same_pending_failback_and_counts_it_down() {
     let mut cluster = led_for_long();

@@ -4,6 +4,9 @@
 //! or when an operator last moved mastership, whichever is later. Every node remembers the last
 //! manual move, because any node may be the next master.
 //!
+//! After a rolling restart, the delays of several nodes end shortly after one another. The master
+//! then waits for the most preferred of them, so that mastership moves only once.
+//!
 //! A mere preference does not justify the risk of an outage. So there is no failback while the
 //! preferred node has any known problem, or while the master's last attempt to stop a service has
 //! failed.
@@ -47,6 +50,13 @@ pub(crate) struct LastMove {
     at: Moment,
 }
 
+/// A failback to one node, regardless of the other nodes.
+struct FailbackTarget {
+    failback: PendingFailback,
+    /// How long ago the node's delay has ended, or zero if it has not.
+    overdue: Duration,
+}
+
 /// Returns the failbacks that are pending while this node is master, with the most preferred target
 /// first.
 pub(crate) fn pending(state: &NodeState, now: Moment) -> Vec<PendingFailback> {
@@ -59,21 +69,40 @@ pub(crate) fn pending(state: &NodeState, now: Moment) -> Vec<PendingFailback> {
         return Vec::new();
     }
 
-    let candidates = preference::order(state, state.other_voters(), now);
-    candidates
-        .into_iter()
-        .filter_map(|member| pending_failback_to(state, member, base_delay, now))
-        .collect()
+    let members = preference::order(state, state.other_voters(), now).into_iter();
+    let targets = members.filter_map(|member| failback_target(state, member, base_delay, now));
+    wait_for_most_preferred(targets.collect(), base_delay)
 }
 
-/// Returns the pending failback from this node to `member`, or `None` if `member` does
-/// not qualify for one. `base_delay` is the configured failback delay, before any doubling.
-fn pending_failback_to(
+/// Postpones the failbacks to the less preferred `targets` until the most preferred one that is
+/// nearly due. The wait ends at most `base_delay` after the first failback was due, so a node that
+/// keeps restarting cannot prolong it.
+fn wait_for_most_preferred(
+    targets: Vec<FailbackTarget>,
+    base_delay: Duration,
+) -> Vec<PendingFailback> {
+    let limits = targets.iter().map(|target| {
+        target.failback.left.saturating_add(base_delay.saturating_sub(target.overdue))
+    });
+    let wait_max = limits.min().unwrap_or_default();
+
+    let mut failbacks: Vec<_> = targets.into_iter().map(|target| target.failback).collect();
+    if let Some(wait) = failbacks.iter().map(|it| it.left).find(|left| *left <= wait_max) {
+        for failback in &mut failbacks {
+            failback.left = failback.left.max(wait);
+        }
+    }
+    failbacks
+}
+
+/// Returns the failback from this node to `member`, or `None` if `member` does not qualify for one.
+/// `base_delay` is the configured failback delay, before any doubling.
+fn failback_target(
     state: &NodeState,
     member: &Member,
     base_delay: Duration,
     now: Moment,
-) -> Option<PendingFailback> {
+) -> Option<FailbackTarget> {
     let suitability = state.suitability(&member.id);
     let qualifies = member.may_lead()
         && member.standby.is_none()
@@ -85,10 +114,10 @@ fn pending_failback_to(
 
     let peer = state.peers.heard(&member.id, now, state.dead_after())?;
     let delay = state.cooldown(&member.id, base_delay);
-    let left = match peer.hold_off_left(now) {
+    let (left, overdue) = match peer.hold_off_left(now) {
         // The peer has recently stepped down, and stays out of elections for another `hold_off`.
         // Its failback delay starts only after that.
-        Some(hold_off) => hold_off.saturating_add(delay),
+        Some(hold_off) => (hold_off.saturating_add(delay), Duration::ZERO),
         // Return what is left of the failback delay. It started when the peer became able to be
         // master, or when an operator last moved mastership if that is later.
         None if peer.presence.is_electable => {
@@ -96,7 +125,8 @@ fn pending_failback_to(
                 Some(last_move) => last_move.at.latest(peer.fit_since),
                 None => peer.fit_since,
             };
-            delay.saturating_sub(now.waited_since(since))
+            let waited = now.waited_since(since);
+            (delay.saturating_sub(waited), waited.saturating_sub(delay))
         }
         None => return None,
     };
@@ -104,7 +134,8 @@ fn pending_failback_to(
     // The failback must also wait for the pause after a cancelled handover (R85).
     let left = left.max(state.backoff_left(now));
     let doublings = state.doublings(&member.id);
-    Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
+    let failback = PendingFailback { to: member.id.clone(), left, delay, doublings };
+    Some(FailbackTarget { failback, overdue })
 }
 
 /// Returns whether the last failback has failed, and a service may still count as failing on some
