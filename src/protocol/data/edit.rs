@@ -17,7 +17,7 @@ use crate::data::types::{NodeId, Nonce, Position, Term};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Edit {
     /// The term of the master to which the edit is sent. A receiver that is in another term does
-    /// not process the edit, and replies that the outcome is unknown.
+    /// not process the edit.
     pub term: Term,
     /// Identifies the edit, and is repeated in the reply. The master processes an edit only once,
     /// even if the message arrives several times.

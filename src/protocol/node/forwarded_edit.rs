@@ -108,10 +108,6 @@ impl Node {
     }
 
     /// Handles an operator's edit that another node has forwarded.
-    ///
-    /// If this node is not the master of the edit's term, it replies that the outcome is unknown. A
-    /// rejection could be untrue, because the message may be a duplicate of one that was already
-    /// applied.
     pub(crate) fn on_edit(&mut self, now: Moment, from: &NodeId, edit: &Edit) {
         let asker = EditOrigin::Peer(from.clone(), edit.nonce);
         let known_outcome = match &self.role {
@@ -126,12 +122,30 @@ impl Node {
                 let outcome = mutant::recalled_outcome(&self.state, outcome);
                 outcome
             }
-            Role::Follower(_) | Role::Candidate(_) | Role::Master(_) => Some(EditOutcome::Unknown),
+            Role::Follower(_) | Role::Candidate(_) | Role::Master(_) => {
+                Some(self.outcome_in_other_term(&asker, edit.term))
+            }
         };
 
         match known_outcome {
             Some(outcome) => edit_tracker::reply(&mut self.state, &asker, outcome),
             None => self.handle_edit(now, asker, edit.revision, &edit.document),
+        }
+    }
+
+    /// Returns the outcome of an edit that `asker` has addressed to `term`, of which this node is not
+    /// the master now.
+    ///
+    /// The sender may not know yet that a mastership has ended. If that mastership never received the
+    /// edit, it is rejected, so that the client can repeat it. For any other term a rejection could
+    /// be untrue, because the message may be a duplicate of one that was already applied.
+    fn outcome_in_other_term(&self, asker: &EditOrigin, term: Term) -> EditOutcome {
+        match &self.former_edits {
+            Some((former_term, edits)) if *former_term == term => {
+                let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
+                edits.recall(asker).unwrap_or(no_master)
+            }
+            Some(_) | None => EditOutcome::Unknown,
         }
     }
 

@@ -31,6 +31,7 @@ use crate::identity::meeting::Standing;
 use crate::node::forwarded_edit::ForwardedEdit;
 use crate::node::pending_handover::PendingHandover;
 use crate::roles::candidate::Candidate;
+use crate::roles::edit_tracker::EditTracker;
 use crate::roles::follower::Follower;
 use crate::roles::master::Master;
 use crate::roles::transition::{StandDelay, Transition};
@@ -66,6 +67,7 @@ pub(crate) enum Role {
 /// |---|---|---|
 /// | `pending_handover` | `await_new_master` | `check_pending_handover` or `refuse_handover` |
 /// | `forwarded_edit` | `ask_edit` | `end_forwarded_edit`, on the master's reply or a timeout |
+/// | `former_edits` | `enter_role`, when a mastership ends | never |
 /// | `leave_by` | `leave`; `check_left` postpones it while this master stops | never |
 /// | `timeout_now_of` | `on_timeout_now`, for each accepted message | never |
 #[derive(Clone, Hash, Debug)]
@@ -82,6 +84,8 @@ pub struct Node {
     /// The edit of a local client that this node has sent to the master, until the client has its
     /// reply.
     pub(crate) forwarded_edit: Option<ForwardedEdit>,
+    /// The term of this process's last mastership that has ended, and the edits that it received.
+    pub(crate) former_edits: Option<(Term, EditTracker)>,
     /// The schedule on which a node that is not master sends its state to its peers.
     beats: Beats,
     /// Set once the node is shutting down: the time at which it stops waiting for a successor. Only
@@ -109,6 +113,7 @@ impl Node {
             cluster_view,
             pending_handover: None,
             forwarded_edit: None,
+            former_edits: None,
             beats: Beats::default(),
             leave_by: None,
             timeout_now_of: None,
@@ -426,6 +431,7 @@ impl Node {
         // If this node leaves the master role, end the work that only a master can finish.
         if let Role::Master(master) = &mut self.role {
             master.abandon_edit(&mut self.state);
+            self.former_edits = Some((master.term(), master.edit_tracker().clone()));
             self.state.sampler.end_survey();
         }
         self.role = next;

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::edit::Edit;
-use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
+use crate::effects::{ClientReply, ClientRequest, EditOutcome, Input, Rejection};
 use crate::membership::Failback;
 use crate::message::Message;
 use crate::tests::sim::configs::{self, Settings};
@@ -204,17 +204,66 @@ fn a_forwarded_edit_that_was_addressed_to_an_earlier_term_is_not_applied() {
     cluster.run_for(Duration::from_secs(1));
 
     let before = cluster.status(A).revision;
+    let term = Term(cluster.term(A).0 - 1);
+    let edit = Edit { term, ..edit_from_b(&mut cluster, 7) };
+
+    cluster.deliver(A, B, Message::Edit(edit));
+    cluster.run_for(Duration::from_secs(1));
+    assert_eq!(cluster.status(A).revision, before);
+}
+
+/// Returns an edit as `b` would forward it to the present term of `a`.
+fn edit_from_b(cluster: &mut TestCluster, nonce: u64) -> Edit {
     let ClientRequest::Propose { revision, document } =
         cluster.next_edit(B, Settings::plain(Timing::LAN, NEW))
     else {
         unreachable!("an edit is a proposal")
     };
-    let term = Term(cluster.term(A).0 - 1);
-    let edit = Edit { term, nonce: Nonce(7), revision, document };
+    Edit { term: cluster.term(A), nonce: Nonce(nonce), revision, document }
+}
 
-    cluster.deliver(A, B, Message::Edit(edit));
+/// Returns what `a` would reply at once to `edit` from `b`.
+fn reply_of_a(cluster: &TestCluster, edit: &Edit) -> Option<EditOutcome> {
+    let machine = &cluster.world.machines[A];
+    let mut node = machine.node.as_deref().expect("a runs").clone();
+    let input = Input::Received { from: configs::name(B), message: Message::Edit(edit.clone()) };
+
+    let mail = node.step(machine.clocks.read(cluster.world.now), input).mail;
+    mail.into_iter().find_map(|envelope| {
+        if let Message::EditReply(reply) = envelope.message { Some(reply.outcome) } else { None }
+    })
+}
+
+/// Promises: P4
+/// R43
+#[test]
+fn a_former_master_rejects_a_late_edit_only_if_it_knows_that_it_never_received_it() {
+    let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
-    assert_eq!(cluster.status(A).revision, before);
+
+    let committed = edit_from_b(&mut cluster, 1);
+    cluster.deliver(A, B, Message::Edit(committed.clone()));
+    cluster.run_for(Duration::from_secs(1));
+
+    // The term ends while this edit is stored only on `a`.
+    let undecided = edit_from_b(&mut cluster, 2);
+    let late = edit_from_b(&mut cluster, 3);
+    cluster.isolate(A);
+    cluster.deliver(A, B, Message::Edit(undecided.clone()));
+    cluster.await_master(B);
+
+    assert!(matches!(reply_of_a(&cluster, &committed), Some(EditOutcome::Committed { .. })));
+    assert_eq!(reply_of_a(&cluster, &undecided), Some(EditOutcome::Unknown));
+    let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
+    assert_eq!(reply_of_a(&cluster, &late), Some(no_master));
+
+    // A new daemon does not know what its predecessor has received.
+    cluster.crash(A);
+    cluster.restart(A);
+    cluster.run_for(Duration::from_secs(1));
+    for edit in [&committed, &undecided, &late] {
+        assert_eq!(reply_of_a(&cluster, edit), Some(EditOutcome::Unknown));
+    }
 }
 
 /// Promises: P4, P6

@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::effects::{ChangeReason, ClientReply, ClientRequest, EditOutcome};
+use crate::effects::{ChangeReason, ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
 use crate::status::Suspension;
@@ -111,6 +111,26 @@ fn a_suspension_is_complete_only_after_the_last_program_has_exited() {
         assert!(!is_any_complete || cluster.acting().is_none(), "{all:?}");
         all.iter().all(|one| *one == Some(Suspension::Complete))
     });
+}
+
+/// Promises: P7
+/// R43, R77
+#[test]
+fn an_edit_from_a_node_that_has_missed_the_start_of_the_suspension_can_be_repeated() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.run_for(SECOND);
+
+    // `c` still takes `a` for the master of the term that the suspension has ended.
+    cluster.cut(A, C);
+    cluster.cut(B, C);
+    assert!(is_committed(&cluster.edit_customs(B, SUSPENDED)));
+    await_stop(&mut cluster, B);
+    cluster.heal();
+    let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
+    assert_eq!(cluster.edit_customs(C, Customs::PLAIN), ClientReply::Edited(no_master));
+
+    await_stop(&mut cluster, C);
+    assert!(is_committed(&cluster.edit_customs(C, Customs::PLAIN)));
 }
 
 /// Promises: P9
