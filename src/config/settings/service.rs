@@ -35,7 +35,8 @@ pub const STOPPED_KEY: &str = "stopped_services";
 pub const OWN_PROGRAM: &str = "quorate";
 /// The highest value of `stop`.
 pub const STOP_MAX: Duration = hours(1);
-const ADDRESSES_MAX: usize = 64;
+/// The maximum number of addresses of one service.
+pub const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
 const PROBES_MAX: usize = 8;

@@ -26,8 +26,8 @@ pub use quorate_protocol::runner::messages::{
 };
 pub use quorate_protocol::runner::short_runs::Endurance;
 
-/// The maximum number of IP addresses that the replicated record stores for one service on one
-/// node.
+/// The maximum number of IP addresses that the replicated record stores for one service file on
+/// one node.
 pub const RECORDED_ADDRESSES_MAX: usize = 4;
 
 /// The name under which `ServiceRecord` is replicated.

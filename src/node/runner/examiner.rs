@@ -53,6 +53,8 @@ struct Subject {
     stopped: BTreeSet<String>,
     /// The current term and the master's name, if this node is a follower.
     follows: Option<(u64, String)>,
+    /// The addresses that the master has for the service of the command line.
+    main_addresses: Vec<String>,
     /// The number of times that the runner has read the service files.
     load_count: u64,
 }
@@ -110,6 +112,7 @@ impl Examiner {
             subject.in_force.members.clone_from(&situation.members);
             subject.stopped.clone_from(&situation.stopped);
             subject.follows.clone_from(&situation.follows);
+            subject.main_addresses.clone_from(&situation.main_addresses);
         });
     }
 
@@ -208,7 +211,7 @@ impl Subject {
         let listed = self.in_force.members.get(master);
         let master_address = listed.and_then(|address| address.parse::<SocketAddr>().ok());
         let master_ip: Option<IpAddr> = master_address.map(|address| address.ip());
-        outside_view::ask(self.all_running(), *term, master_ip)
+        outside_view::ask(self.all_running(), &self.main_addresses, *term, master_ip)
     }
 
     /// Returns the services whose file on disk differs from the loaded definition, by name. Each

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
+use quorate_config::settings::main_service::COMMAND_LINE;
 use quorate_config::settings::service::{Service, ServiceAddress};
 use quorate_config::wire::services::AddressAnswers;
 use quorate_system::interfaces::{Interfaces, NetworkView};
@@ -26,8 +27,12 @@ const MACHINES_MAX: usize = 4;
 
 /// Queries the network for the addresses of `services`, and returns which machines have answered.
 /// `master` is the master's own IP address, if known, and `term` is its election term.
+///
+/// The master may have another command line than this node. So of this node's addresses for that
+/// service, only those are queried that are among the master's `main_addresses` (R302).
 pub(super) fn ask<'a>(
     services: impl Iterator<Item = &'a Service>,
+    main_addresses: &[String],
     term: u64,
     master: Option<IpAddr>,
 ) -> io::Result<Vec<AddressAnswers>> {
@@ -42,7 +47,10 @@ pub(super) fn ask<'a>(
     let view = Interfaces::open()?.view()?;
     let mut service_queries = Vec::new();
     for service in services {
-        for query in service.addresses.iter().filter_map(|address| query_for(&view, address)) {
+        let on_master = service.addresses.iter().filter(|address| {
+            service.digest != COMMAND_LINE || main_addresses.contains(&address.ip.to_string())
+        });
+        for query in on_master.filter_map(|address| query_for(&view, address)) {
             service_queries.push((&service.name, query));
         }
     }

@@ -21,10 +21,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::service::{SERVICES_MAX, is_name};
+use quorate_config::settings::service::{ADDRESSES_MAX, SERVICES_MAX, is_name};
 use quorate_config::wire::peer_link::PeerServiceRequest;
 use quorate_config::wire::services::{
-    Endurance, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
+    Endurance, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord, is_command_line,
 };
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::MemberRole;
@@ -328,7 +328,12 @@ fn bounded(mut node: NodeServices) -> NodeServices {
         // each would cause two commits for each restart of a service.
         service.is_starting = false;
         service.endurance = Endurance::Proven;
-        service.addresses.truncate(RECORDED_ADDRESSES_MAX);
+
+        // A node reads the other addresses from its own copy of a file, but has no copy of another
+        // node's command line.
+        let is_from_command_line = is_command_line(service.digest.as_ref());
+        let limit = if is_from_command_line { ADDRESSES_MAX } else { RECORDED_ADDRESSES_MAX };
+        service.addresses.truncate(limit);
 
         let texts = [
             &mut service.digest,

@@ -545,6 +545,13 @@ impl Services {
         order::merged(self.record_in(committed), node, own, members)
     }
 
+    /// Returns the addresses that `node` has reported for the service `main`, if it has that service.
+    fn main_addresses_on(&self, node: &str, committed: &Document) -> Option<Vec<String>> {
+        let mut record = lock(&self.record);
+        let services = &record.read(committed, SERVICE_RECORD).nodes.get(node)?.services;
+        Some(services.get(main_service::NAME)?.addresses.clone())
+    }
+
     /// Returns the services that must not start on any node. Removed services are included so that
     /// a failover does not start them again.
     fn stopped_or_removed(&self, committed: &Document) -> BTreeSet<String> {

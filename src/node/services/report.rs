@@ -208,14 +208,17 @@ impl RecordView<'_> {
     /// Returns this node's own report about the service `name`, if its service file is valid and
     /// matches the master's. The caller prefers this report because it lists all addresses of the
     /// service, while the reports of other nodes list only the first few.
+    ///
+    /// Two command lines have the same digest whatever their keys, so they never match (R302).
     fn own_matching_entry(
         &self,
         name: &str,
         on_master: Option<&LocalService>,
     ) -> Option<&LocalService> {
         let own = self.entry(&self.status.node, name)?;
-        let is_matching =
-            own.digest.is_some() && on_master.is_none_or(|it| it.digest == own.digest);
+        let is_same_file =
+            |it: &LocalService| it.digest == own.digest && !is_command_line(own.digest.as_ref());
+        let is_matching = own.digest.is_some() && on_master.is_none_or(is_same_file);
         is_matching.then_some(own)
     }
 

@@ -198,6 +198,8 @@ impl Services {
             if maintenance.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
         });
 
+        let main_addresses =
+            master.as_ref().and_then(|(_, name)| self.main_addresses_on(name, &committed));
         let stopped = self.stopped_or_removed(&committed);
         let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
         let confirmation = self.driver.fence_confirm_number();
@@ -213,6 +215,7 @@ impl Services {
             cluster_id: status.cluster.to_string(),
             members: members.collect(),
             follows: master.map(|(term, name)| (term.0, name)),
+            main_addresses: main_addresses.unwrap_or_default(),
             stopped,
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),
             reloads: state.reloads,

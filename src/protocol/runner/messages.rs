@@ -20,6 +20,9 @@ pub struct Situation {
     pub members: BTreeMap<String, String>,
     /// The term and the name of the master that this node follows.
     pub follows: Option<(u64, String)>,
+    /// The addresses that the followed master has for the service of `quorate serve -- CMD`. During a
+    /// deploy, they may differ from this node's (R302).
+    pub main_addresses: Vec<String>,
     /// The services that cluster.yaml lists as stopped, and the services that were removed.
     pub stopped: BTreeSet<String>,
     /// How long the lease lasts beyond its kill deadline. The runner is told only the kill

@@ -36,6 +36,11 @@ impl AddressCluster {
     /// Starts the cluster with `text` as the definition of the service `web`. Returns the cluster
     /// and the index of the node that has the addresses.
     fn start(text: &str) -> Option<(Self, usize)> {
+        Self::start_by(|services| services.start(text))
+    }
+
+    /// Like `start`, for daemons that `start_daemons` starts. It returns the index of the master.
+    fn start_by(start_daemons: impl FnOnce(&mut ServiceCluster) -> usize) -> Option<(Self, usize)> {
         let network = Network::of(4)?;
         let machines = network.prefixes();
         // Skip the test inside a user namespace. There, the root directory does not appear to
@@ -68,7 +73,7 @@ impl AddressCluster {
         };
         let monitors = (0..3).map(monitor).collect();
 
-        let holder = services.start(text);
+        let holder = start_daemons(&mut services);
         Some((Self { services, network, monitors }, holder))
     }
 
@@ -370,6 +375,36 @@ fn a_follower_that_gets_no_arp_reply_for_a_service_address_is_detected() {
 
     scene.run(holder, "nft delete table arp apart");
     await_all_is_well(scene.services.node(holder));
+}
+
+/// R266, R302
+#[test]
+fn a_follower_with_another_command_line_shows_and_tests_the_addresses_of_the_master() {
+    let of_master = [101, 102, 103, 104, 105].map(|host| format!("10.99.0.{host}"));
+    let key = format!("address={}", of_master.join(","));
+    let start = |it: &mut ServiceCluster| it.start_with_program(&[&key, "--", "sleep", "600"]);
+    let Some((mut scene, master)) = AddressCluster::start_by(start) else { return };
+
+    // One follower gains an address that no machine has, and the other loses all of its own.
+    let changed = (master + 1) % 3;
+    let key = format!("address=10.99.0.100,{}", of_master.join(","));
+    scene.services.deploy(changed, &[&key, "--", "sleep", "600"]);
+    scene.services.await_main();
+    scene.services.deploy((master + 2) % 3, &["--", "sleep", "600"]);
+    assert_eq!(scene.services.await_main(), master);
+    for index in 0..3 {
+        assert_eq!(scene.services.status(index).unwrap().services[0].addresses, of_master);
+    }
+
+    // Of several unanswered addresses, a follower reports the first.
+    scene.run(master, "nft add table arp apart");
+    scene.run(master, "nft add chain arp apart in { type filter hook input priority 0 ; }");
+    scene.run(master, "nft add rule arp apart in arp daddr ip 10.99.0.105 drop");
+    let messages = scene.await_causes(master, "address-unanswered", 1);
+    assert!(messages[0].contains("main at 10.99.0.105"), "{messages:?}");
+
+    scene.run(master, "nft delete table arp apart");
+    (0..3).for_each(|index| await_all_is_well(scene.services.node(index)));
 }
 
 #[test]
