@@ -25,8 +25,7 @@ pub struct Args {
     /// string.
     pub flags: BTreeMap<&'static str, OsString>,
     pub operands: Vec<OsString>,
-    /// Whether the user typed `--` before the trailing operands, which are the command line of
-    /// another program.
+    /// Whether the user typed `--` before the command line of another program.
     pub(crate) has_separator: bool,
     /// The words after `--`, for a command with `Operand::ManyThenProgram`.
     pub(crate) program: Vec<OsString>,

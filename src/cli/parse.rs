@@ -102,6 +102,7 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
             && let Some(mut rest) = parser.try_raw_args()
             && rest.next_if(|word| word == "--").is_some()
         {
+            line.args.has_separator = true;
             line.args.program.extend(rest);
             return Ok(line);
         }

@@ -63,6 +63,8 @@ pub struct ServeOptions {
     pub flags: ServeFlags,
     /// The service of `-- CMD`.
     pub main: Option<MainDefinition>,
+    /// Whether the command line ends with a `--` without CMD.
+    pub has_empty_program: bool,
     /// The extensions that this build adds to the daemon, in start order. The list is empty in the
     /// small build, which leaves out monitoring.
     pub extensions: Vec<ExtensionSpec>,

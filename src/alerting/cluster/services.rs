@@ -33,6 +33,9 @@ pub struct ServiceSample {
     pub name: Name,
     pub condition: ServiceCondition,
     pub cause: OutageCause,
+    /// Whether the command line of `quorate serve` defines the service, so that the commands for
+    /// service files do not apply to it.
+    pub is_from_command_line: bool,
 }
 
 impl ServiceSample {
@@ -50,10 +53,9 @@ pub enum OutageCause {
     ProgramFailure { advice: String },
     /// No node acts as master.
     NoMaster,
-    /// The master does not have the service's definition file.
-    MissingFile,
-    /// The master was started without the program that other nodes have on their command line.
-    MissingProgram,
+    /// The master lacks the service's file, or was started without the program that other nodes have
+    /// on their command line.
+    MissingDefinition,
     /// The service has stopped, and the handover waits for another one. `advice` ends that wait.
     SlowHandover { advice: String },
     /// The cause is none of the above, or the service is running.
@@ -154,8 +156,7 @@ impl TrackedService {
                 OutageCause::Other | OutageCause::SlowHandover { .. } => self.sample.has_failed(),
                 OutageCause::Failure { .. }
                 | OutageCause::ProgramFailure { .. }
-                | OutageCause::MissingFile
-                | OutageCause::MissingProgram => false,
+                | OutageCause::MissingDefinition => false,
             },
             _ => false,
         }
@@ -314,7 +315,7 @@ fn describe(incident: &mut Incident, service: &ServiceSample, reason: &str, rost
     {
         advice_for_outage(service, roster)
     } else if matches!(service.condition, ServiceCondition::Overrun(_)) {
-        format!("if it needs more time, run quorate service set {} stop=TIME", service.name)
+        advice_for_overrun(service)
     } else {
         format!("if that lasts, read the log of the service runner on {}", roster.node)
     };
@@ -329,6 +330,13 @@ fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {
     if matches!(service.condition, ServiceCondition::Down(_)) { Some(service) } else { None }
 }
 
+fn advice_for_overrun(service: &ServiceSample) -> String {
+    if service.is_from_command_line {
+        return "if it needs more time, restart each quorate serve with stop=TIME".to_owned();
+    }
+    format!("if it needs more time, run quorate service set {} stop=TIME", service.name)
+}
+
 fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
     if let OutageCause::SlowHandover { advice } | OutageCause::ProgramFailure { advice } =
         &service.cause
@@ -338,12 +346,12 @@ fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
 
     let name = &service.name;
     let node = &roster.node;
-    let repair = if service.cause == OutageCause::MissingFile {
-        format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
-    } else if service.cause == OutageCause::MissingProgram {
+    let repair = if service.cause != OutageCause::MissingDefinition {
+        format!("run quorate service test {name} on {node}")
+    } else if service.is_from_command_line {
         format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
     } else {
-        format!("run quorate service test {name} on {node}")
+        format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
     };
     match &roster.next_step {
         Some(next) => format!("{next}. Meanwhile, {repair}"),

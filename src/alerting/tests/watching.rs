@@ -201,17 +201,39 @@ fn a_stop_within_its_time_is_not_reported_and_one_that_overruns_is_reported_once
     }
 }
 
+/// R302
+#[test]
+fn the_advice_for_a_command_line_names_no_command_for_service_files() {
+    let overrun = (ServiceCondition::Overrun("it did not stop".into()), OutageCause::Other);
+    let missing =
+        (ServiceCondition::Down("it runs nowhere".into()), OutageCause::MissingDefinition);
+    for ((condition, cause), is_from_command_line, expected) in [
+        (overrun.clone(), false, "run quorate service set web stop=TIME"),
+        (overrun, true, "restart each quorate serve with stop=TIME"),
+        (missing.clone(), false, "run quorate service pull web"),
+        (missing, true, "with `-- CMD`"),
+    ] {
+        let mut world = settled(config(3, 0));
+        let sample = ServiceSample { cause, is_from_command_line, ..web_sample(condition) };
+        observe_service(&mut world, &sample);
+
+        assert_eq!(world.notices_during(30), ["service web down"]);
+        let advice = world.received_notices[0].incident.advice.as_deref().unwrap();
+        assert!(advice.contains(expected), "{advice}");
+    }
+}
+
 /// R298
 #[test]
 fn a_service_that_stops_just_before_a_slow_handover_is_reported_only_after_a_fault() {
     for (cause, expected) in [
         (OutageCause::Other, &[][..]),
         (OutageCause::Failure { master: node_name(1) }, &["service web down"]),
-        (OutageCause::MissingFile, &["service web down"]),
+        (OutageCause::MissingDefinition, &["service web down"]),
     ] {
         let mut world = settled(config(3, 0));
         let condition = ServiceCondition::Down("it runs nowhere".into());
-        observe_service(&mut world, &ServiceSample { name: "web".into(), condition, cause });
+        observe_service(&mut world, &ServiceSample { cause, ..web_sample(condition) });
 
         observe_web(&mut world, &ServiceCondition::Draining);
         assert_eq!(world.notices_during(60), expected);
@@ -371,7 +393,7 @@ fn web_sample(condition: ServiceCondition) -> ServiceSample {
         }
         _ => OutageCause::Other,
     };
-    ServiceSample { name: "web".into(), condition, cause }
+    ServiceSample { name: "web".into(), condition, cause, is_from_command_line: false }
 }
 
 /// Makes every node observe the service `web` in `condition`.
@@ -578,7 +600,7 @@ fn a_finding_about_a_service_that_is_down_is_reported_only_after_the_outage() {
 fn fail_web_on(world: &mut WatchedWorld, master: usize) {
     let condition = ServiceCondition::Down("it has failed".into());
     let cause = OutageCause::Failure { master: node_name(master) };
-    observe_service(world, &ServiceSample { name: "web".into(), condition, cause });
+    observe_service(world, &ServiceSample { cause, ..web_sample(condition) });
 }
 
 /// Returns a cluster in which an outage of the service `web` has just ended. During the outage, the

@@ -236,11 +236,13 @@ fn serve(args: &mut Args) -> Parsed {
     }
 
     let main = main_definition(args)?;
-    action(|paths, _| {
+    let has_empty_program = args.has_separator && main.is_none();
+    action(move |paths, _| {
         Ok(serve::serve(&ServeOptions {
             paths: paths.clone(),
             flags: ServeFlags::new(typed),
             main,
+            has_empty_program,
             extensions: super::daemon_extensions(),
         }))
     })

@@ -115,7 +115,9 @@ impl Assessment<'_> {
             | ServiceProblem::Mistake
             | ServiceProblem::Outdated
             | ServiceProblem::Removed => return None,
-            ServiceProblem::Missing => subject.missing_file(why),
+            ServiceProblem::Missing => {
+                subject.missing_file(why).because(self.find_of(name, id, &[Code::EmptyArgument]))
+            }
             ServiceProblem::OlderRelease => subject.not_ready("release", why, "see upgrade.md"),
             ServiceProblem::FailedStop => {
                 let advice = format!(
@@ -284,7 +286,7 @@ impl Assessment<'_> {
             self.found.iter().filter(|it| it.is_on(master) && it.service.as_deref() == Some(name));
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
             .or(self.find_on(master, &BLOCKS_ALL_SERVICES))
-            .or(about_service.find(|it| !is_about_probe(it) && !it.is(Code::ServiceKeepsExiting)))
+            .or(about_service.find(|it| !is_about_probe(it) && !is_mere_warning(it)))
     }
 }
 
@@ -470,12 +472,8 @@ pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
     ];
 
     // Ignore findings that need no action. Also ignore `AddressTaken`: it names the node that
-    // noticed an IP address conflict, and nothing is wrong with that node itself. Short runs are
-    // only a warning (R300).
-    if !finding.needs_action()
-        || finding.is(Code::AddressTaken)
-        || finding.is(Code::ServiceKeepsExiting)
-    {
+    // noticed an IP address conflict, and nothing is wrong with that node itself.
+    if !finding.needs_action() || finding.is(Code::AddressTaken) || is_mere_warning(finding) {
         return false;
     }
 
@@ -489,6 +487,12 @@ pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
         None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
         None => node_wide_codes.iter().any(|code| finding.is(*code)),
     }
+}
+
+/// Returns whether `finding` warns of something that keeps no service from running: short runs
+/// (R300), or an empty argument (R302).
+fn is_mere_warning(finding: &Finding) -> bool {
+    finding.is(Code::ServiceKeepsExiting) || finding.is(Code::EmptyArgument)
 }
 
 /// Returns whether `finding` reports an obstacle that a service runner has found.

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::keys::Shape;
 use super::service::{self, OWN_PROGRAM, Service, Step};
 use super::{ConfigError, assignment, service_edit};
 
@@ -23,6 +24,8 @@ pub struct MainDefinition {
     pub text: String,
     /// CMD and its arguments.
     pub command: Vec<String>,
+    /// The `KEY=VALUE` arguments whose value is empty, or has an empty item.
+    pub empty_arguments: Vec<String>,
 }
 
 impl MainDefinition {
@@ -38,7 +41,10 @@ impl MainDefinition {
         };
         let text = service::usual_spelling(&service_edit::added(&pairs)?).map_err(without_place)?;
         service::parse(NAME, &text, "").map_err(without_place)?;
-        Ok(Self { text, command })
+
+        let empty = pairs.iter().filter(|(key, value)| is_empty(key, value));
+        let empty_arguments = empty.map(|(key, value)| format!("{key}={}", value.trim())).collect();
+        Ok(Self { text, command, empty_arguments })
     }
 
     pub fn service(&self) -> Service {
@@ -51,4 +57,19 @@ impl MainDefinition {
 
         Service { digest: COMMAND_LINE.to_owned(), ..service }
     }
+}
+
+/// Returns whether `key=value` looks like the result of an unset variable, as in `address=$VIP` or
+/// `address=$VIP4,$VIP6`.
+fn is_empty(key: &str, value: &str) -> bool {
+    // The program gets such a variable with its empty value, so nothing is left out.
+    if key.contains(".env.") {
+        return false;
+    }
+
+    let is_list = service::file().top.get(key).is_some_and(|it| it.shape == Shape::List);
+    if is_list {
+        return value.trim_matches(['[', ']']).split(',').any(|item| item.trim().is_empty());
+    }
+    value.trim().is_empty()
 }

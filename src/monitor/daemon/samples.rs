@@ -199,6 +199,11 @@ fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
     }
 
     let node = finding.node.as_deref().map(Into::into);
+    // A rolling deploy brings the same empty argument to one node after another. Only the advice
+    // names the argument without the node.
+    if finding.is(Code::EmptyArgument) {
+        return IncidentCause::new("", &finding.advice, node);
+    }
     // Findings that are not about a service all get the same key on one node, and so count as a
     // single cause. The same goes for findings about a service's IP address. Other findings about a
     // service get separate keys below.
@@ -384,6 +389,7 @@ pub fn service_sample(
         name: service.name.as_str().into(),
         condition,
         cause: outage_cause(service, all),
+        is_from_command_line: service.is_from_command_line(),
     }
 }
 
@@ -399,8 +405,7 @@ fn outage_cause(service: &ServiceReport, all: &[ServiceReport]) -> OutageCause {
             OutageCause::Failure { master: master.as_str().into() }
         }
         Some(_) => OutageCause::Other,
-        None if is_missing && service.is_from_command_line() => OutageCause::MissingProgram,
-        None if is_missing => OutageCause::MissingFile,
+        None if is_missing => OutageCause::MissingDefinition,
         None => OutageCause::NoMaster,
     }
 }
@@ -434,7 +439,12 @@ pub fn program_samples(
 
         let is_name_taken = services.iter().any(|service| service.name == *name);
         let name = if is_name_taken { format!("{name}.run") } else { name.clone() };
-        samples.push(ServiceSample { name: name.into(), condition, cause });
+        samples.push(ServiceSample {
+            name: name.into(),
+            condition,
+            cause,
+            is_from_command_line: false,
+        });
     }
     samples
 }

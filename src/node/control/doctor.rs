@@ -8,6 +8,7 @@ use quorate_config::settings;
 use quorate_config::wire::control::{
     AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport,
 };
+use quorate_config::wire::findings::Finding;
 use quorate_config::wire::hello::SPOKEN;
 use quorate_config::wire::words::EventLevel;
 use quorate_protocol::durable::Document;
@@ -29,6 +30,8 @@ pub struct DoctorFacts {
     pub writing: Arc<WriteInProgress>,
     /// Whether the daemon serves no HTTP because the default address was in use at its start.
     pub is_http_taken: bool,
+    /// The warning about an empty argument on the daemon's command line.
+    pub empty_argument: Option<Finding>,
     /// Whether the daemon's hooks are run by a separate supervisor process.
     pub has_guard: bool,
     /// The period in which no daemon ran on this node. It begins at the previous daemon's last

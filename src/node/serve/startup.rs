@@ -26,10 +26,10 @@ use quorate_system::signals::Signal;
 use quorate_system::thread::spawn;
 
 use super::{Parts, ServeOptions, die, votes};
-use crate::control::Control;
 use crate::control::doctor::DoctorFacts;
 use crate::control::operators::OperatorService;
 use crate::control::socket::ControlSocket;
+use crate::control::{Control, empty_argument};
 use crate::core::document_queue::DocumentQueue;
 use crate::core::driver::{Driver, Notice, restore_step_down};
 use crate::core::stall_detector;
@@ -78,7 +78,7 @@ pub(super) struct Startup {
 /// verified, and no client is answered before the node is running. The caller starts the election
 /// loop last.
 pub(super) fn start(
-    ServeOptions { paths, flags, extensions, .. }: &ServeOptions,
+    options @ ServeOptions { paths, flags, extensions, .. }: &ServeOptions,
     settings: &NodeSettings,
     keys: Keys,
     store: StateFile,
@@ -103,7 +103,7 @@ pub(super) fn start(
     start_document_store(store.directory(), &driver)?;
 
     // Connect to the other nodes.
-    let options = NetworkOptions {
+    let network_options = NetworkOptions {
         dead_after: durable.committed.config.timing.dead_after(),
         identity: durable.identity,
         sequence: durable.sequence,
@@ -117,7 +117,7 @@ pub(super) fn start(
         members,
         parse_config,
     };
-    let network = start_network(options, flags, &driver, &store)?;
+    let network = start_network(network_options, flags, &driver, &store)?;
 
     // Bind the local sockets, and create the components that answer requests.
     let socket = Arc::new(ControlSocket::bind(&paths.socket.path, settings.shared_top())?);
@@ -151,6 +151,7 @@ pub(super) fn start(
             listens: network.listens().to_owned(),
             writing: Arc::clone(store.writing()),
             is_http_taken: listeners.is_default_taken(settings),
+            empty_argument: empty_argument::finding(options, driver.name().as_str()),
             has_guard: settings.hooks.is_some(),
             downtime: store.downtime(),
         },

@@ -164,9 +164,10 @@ fn address_finding(
         let detail = format!(
             ": {master} has that address, but {node} gets no answer from it on {interface}"
         );
+        let key = if service.is_from_command_line() { "announce=off" } else { "announce: off" };
         let advice = format!(
             "check the cable, the switch port and the VLAN of {node} and of {master}. If they are \
-             kept apart on purpose, give {name} `announce: off`"
+             kept apart on purpose, give {name} `{key}`"
         );
         let finding = Finding::fault(Code::AddressUnanswered, message, advice);
         return Some(finding.with_detail(&detail).of(name));

@@ -85,7 +85,7 @@ impl Services {
             for (name, service) in &report.services {
                 findings.extend(failed_run_finding(node, name, service));
                 if service.endurance == Endurance::KeepsExiting {
-                    findings.push(keeps_exiting_finding(node, name));
+                    findings.push(keeps_exiting_finding(node, name, service));
                 }
             }
         }
@@ -109,7 +109,9 @@ fn runner_finding(
         ));
     }
 
-    let advice = format!("read the log of quorate-services on {node}");
+    let advice = format!(
+        "read the log of quorate-services on {node}; without that service, the daemon's log"
+    );
     let message = format!("on {node}, {why}");
     let title = older::first_clause(&message);
     let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
@@ -164,11 +166,14 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
 }
 
 /// Returns the warning about a service whose program has had too many short runs (R300).
-fn keeps_exiting_finding(node: &NodeId, name: &str) -> Finding {
+fn keeps_exiting_finding(node: &NodeId, name: &str, service: &LocalService) -> Finding {
     let message = format!("service {name} keeps exiting on {node}");
-    let advice = format!(
-        "read its log on {node}; if it exits with 0 on purpose, set `recycles: true` in its step"
-    );
+    let remedy = if is_command_line(service.digest.as_ref()) {
+        "restart each quorate serve with run.recycles=true"
+    } else {
+        "set `recycles: true` in its step"
+    };
+    let advice = format!("read its log on {node}; if it exits with 0 on purpose, {remedy}");
     Finding::risk(Code::ServiceKeepsExiting, message, advice)
         .with_detail(": each of its last five runs ended within a minute")
         .of(name)

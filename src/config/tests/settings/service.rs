@@ -1,5 +1,6 @@
 //! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
+use quorate_config::settings::main_service::MainDefinition;
 use quorate_config::settings::service::{self, Service, Step};
 use quorate_config::settings::{masks, node, service_edit};
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
@@ -231,4 +232,21 @@ fn a_service_file_is_recognized_by_aliases_and_by_misplaced_keys_of_a_step() {
     for text in ["id: a\ncommand: [/w]", "log: {level: debug}", "listen: a:1", "checks: []"] {
         assert!(!service::is_service_file(text), "{text}");
     }
+}
+
+/// R302
+#[test]
+fn a_command_line_lists_the_arguments_that_an_unset_variable_has_emptied() {
+    let empty_arguments = |keys: &[&str]| {
+        let keys: Vec<_> = keys.iter().map(ToString::to_string).collect();
+        MainDefinition::parse(&keys, vec!["worker".to_owned()]).unwrap().empty_arguments
+    };
+
+    for key in ["address=", "stop=", "check=", "address=192.0.2.1,", "address=[]", "route=,"] {
+        assert_eq!(empty_arguments(&[key]), [key]);
+    }
+    assert_eq!(empty_arguments(&["address=\r", "stop=1m", "health="]), ["address=", "health="]);
+
+    let complete = ["address=192.0.2.1,192.0.2.2", "stop=1m", "run.env.PREFIX="];
+    assert_eq!(empty_arguments(&complete), Vec::<String>::new());
 }

@@ -175,7 +175,7 @@ codes! {
              forget-programs on the master.";
         ServiceChanged = "service-changed":
             "A service was added, changed or removed, on the node that the message names.",
-            "Run quorate service pull on the other nodes.";
+            "If the service has a file, run quorate service pull on the other nodes.";
         ServiceStarted = "service-started":
             "A service runs on this node: it has its addresses, its steps are started, and its \
              checks pass.",
@@ -189,7 +189,7 @@ codes! {
             "Read the reason in the message, and the log of the service runner.";
         ServiceStopForced = "service-stop-forced" [warning]:
             "A planned stop of a service did not finish within its stop time. Work may be lost.",
-            "Raise stop in the service file, or check that the program exits at its signal.";
+            "Raise the service's stop, or check that the program exits at its signal.";
         ServiceBlocked = "service-blocked" [warning]:
             "This node could not run a service, so it is master only if no other node can be.",
             "Run quorate service test NAME on this node.";
@@ -764,6 +764,10 @@ codes! {
             "A service failed when a node last ran it, and has not worked there since. That is \
              only a notice if the service then failed on the master too, and works again.",
             "Repair what quorate service test NAME shows there, then transfer mastership to it.";
+        EmptyArgument = "empty-argument":
+            "The command line of quorate serve has nothing after `--`, or a key with an empty \
+             value. A variable was probably not set.",
+            "Set the variable, or leave out the `--` or the key. Then restart that daemon.";
         StartWouldFail = "start-would-fail":
             "A node lacks a unit, program, file or user that the start of a service needs.",
             "Repair that on the node. The finding ends within seconds, without a reload.";

@@ -4,6 +4,7 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::services::{ServiceProblem, ServiceState};
 use rustix::process::{Signal, kill_process};
 
@@ -141,6 +142,45 @@ fn a_mistake_in_the_command_line_is_refused_before_a_cluster_is_founded() {
     node.prefix.push("QUORATE_SERVICE_RUNNER=init".to_owned());
     node.fail_to_start().refused(78, &["init system", "quorate service add"]);
     assert!(!node.state().exists());
+}
+
+/// Waits until the status of the node `index` has exactly the warnings about empty arguments on
+/// `nodes`, and returns their messages.
+fn await_empty_arguments(scene: &ServiceCluster, index: usize, nodes: &[usize]) -> Vec<String> {
+    eventually("the empty arguments are reported", || {
+        let mut findings = scene.status(index)?.findings;
+        findings.retain(|it| it.needs_action() && it.cause.is_none());
+        let is_reported = |node: &usize| {
+            findings.iter().any(|it| it.is(Code::EmptyArgument) && it.is_on(scene.name(*node)))
+        };
+        let is_expected = findings.len() == nodes.len() && nodes.iter().all(is_reported);
+        is_expected.then(|| findings.into_iter().map(|it| it.message).collect())
+    })
+}
+
+/// R302
+#[test]
+fn an_empty_argument_is_a_warning_on_a_voter_and_keeps_no_node_from_taking_over() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start_with_program(&STAYS);
+    let follower = (master + 1) % 3;
+    let name = scene.name(follower).to_owned();
+
+    scene.deploy(follower, &["address=", "--", "STEP", "m", "stay"]);
+    let messages = await_empty_arguments(&scene, master, &[follower]);
+    assert!(messages[0].ends_with("a value is missing in `address=`"), "{messages:?}");
+    eventually("the log has the warning", || {
+        scene.node(follower).log().contains("leave out that key").then_some(())
+    });
+    assert_eq!(scene.await_main(), master);
+
+    scene.deploy(follower, &["--"]);
+    let messages = await_empty_arguments(&scene, master, &[follower]);
+    assert!(messages[0].contains("nothing follows `--`"), "{messages:?}");
+
+    ask(&scene, master, &format!("node set {name} role=witness")).printed();
+    await_empty_arguments(&scene, follower, &[]);
+    await_empty_arguments(&scene, master, &[]);
 }
 
 #[test]
