@@ -13,6 +13,7 @@ pub(crate) mod inits;
 mod installed;
 mod notify;
 mod postgres;
+mod real_machines;
 mod redis;
 mod vip_failover;
 mod sd_notify;
