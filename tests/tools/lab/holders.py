@@ -64,10 +64,13 @@ class Holders:
     def of(self, address: str) -> frozenset[int]:
         return self.changes[address][-1].holders
 
-    def periods(self, address: str, since: float = 0.0) -> list[tuple[int, float]]:
-        """The number of holders and the seconds of each period that has not ended by `since`."""
+    def require_all_events(self) -> None:
         if self.reader.poll() is not None:
             sys.exit("error: address events were lost")
+
+    def periods(self, address: str, since: float = 0.0) -> list[tuple[int, float]]:
+        """The number of holders and the seconds of each period that has not ended by `since`."""
+        self.require_all_events()
         changes = list(self.changes[address])
         ends = [change.at for change in changes[1:]] + [time.monotonic()]
         return [(len(it.holders), end - max(it.at, since)) for it, end in zip(changes, ends) if end > since]

@@ -23,6 +23,8 @@ class Outside:
     # The same server, for contacts whose route can fail apart from that of the targets.
     provider = "10.99.1.101"
     provider_url = f"http://{provider}:{PORT}"
+    # As for a `Machine`. This program is in the bridge's network already.
+    prefix = ()
 
     def __init__(self):
         if not own_network():

@@ -11,6 +11,7 @@
 | `remedies.py` | what an operator does about a finding |
 | `cluster.py` | three machines, their clients and their contact |
 | `server.py` | one machine |
+| `deploys/` | cases of another kind: random deploys, with rules of their own |
 
 Only `faults.py` knows what is broken, and it knows no finding.
 """

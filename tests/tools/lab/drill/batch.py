@@ -9,13 +9,23 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
-
-from .cases import Case
+from typing import Protocol
 
 ENTRY_POINT = Path(__file__).with_name("run")
 
 
-def run_all(cases: list[Case], program: Path, jobs: int) -> int:
+class Playable(Protocol):
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def arguments(self) -> list[str]:
+        """What selects this case on the command line."""
+
+    def play(self, program: Path, place: Path) -> int: ...
+
+
+def run_all(cases: list[Playable], program: Path, jobs: int) -> int:
     """Prints a line for each case and one with the counts. Returns the exit code."""
     began, logs = time.monotonic(), Path(tempfile.mkdtemp(prefix="quorate-drill-"))
     counts: collections.Counter[str] = collections.Counter()
@@ -40,11 +50,11 @@ def run_all(cases: list[Case], program: Path, jobs: int) -> int:
     return 0 if is_passed else 1
 
 
-def run_one(case: Case, program: Path, logs: Path) -> tuple[str, str]:
+def run_one(case: Playable, program: Path, logs: Path) -> tuple[str, str]:
     began, folder = time.monotonic(), logs / case.name.replace("/", ".")
     folder.mkdir()
     with open(folder / "timeline", "w") as timeline:
-        line = [sys.executable, str(ENTRY_POINT), "--binary", str(program), "--play", case.name]
+        line = [sys.executable, str(ENTRY_POINT), "--binary", str(program), "--play", *case.arguments]
         environment = os.environ | {"TMPDIR": str(folder)}
         done = subprocess.run(
             line, stdin=subprocess.DEVNULL, stdout=timeline, stderr=timeline, env=environment, check=False

@@ -28,6 +28,10 @@ class Case:
     def name(self) -> str:
         return f"{self.setup.name}/{self.fault.name}/{self.role}"
 
+    @property
+    def arguments(self) -> list[str]:
+        return [self.name]
+
     def has_meaning(self) -> bool:
         has_role = self.role != "witness" or self.setup.has_witness
         is_general = self.fault.needs is None and not self.setup.is_variant

@@ -31,6 +31,7 @@ REMEDY_WITHIN_S = 30
 class Violation(Exception):
     def __init__(self, rule: int, seen: str) -> None:
         super().__init__(f"rule {rule}: {seen}")
+        self.rule = rule
 
 
 class Judge:
