@@ -130,7 +130,7 @@ class Deployer:
 
     def loop(self, members: list[Member], version: Version, pauses_s: tuple[float, float] = (0, 0)) -> bool:
         site, master = self.site, self.site.master()
-        master_last = sorted(members[::-1], key=lambda it: it.name == master)
+        master_last = sorted(members, key=lambda it: it.name != master)[::-1]
         for step, (member, pause_s) in enumerate(zip(master_last, (0, *pauses_s)), 1):
             site.pause(pause_s)
             self.reach_step(step)
