@@ -25,6 +25,8 @@ const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMPV6: u8 = 58;
 /// The flag in an advertisement that marks the sender as a router.
 const ROUTER_FLAG: u8 = 0x80;
+/// The flag in an advertisement that marks it as the reply to a solicitation.
+const SOLICITED_FLAG: u8 = 0x40;
 /// The flag in an advertisement that makes the neighbours replace their cached Ethernet address.
 const OVERRIDE_FLAG: u8 = 0x20;
 /// The ICMP type of a neighbour solicitation.
@@ -106,7 +108,7 @@ impl Announcer {
             // Collect replies until the time is up, or until a neighbour has claimed every address.
             let deadline = Deadline::after(PROBE_WAIT);
             while found.contains(&None) {
-                let Some(Claim { ip, hardware, link }) = next_claim(&sockets, deadline)? else {
+                let Some(Claim { ip, hardware, link, .. }) = next_claim(&sockets, deadline)? else {
                     break;
                 };
 
@@ -168,10 +170,10 @@ impl Announcer {
 
             // Wait for the full time, because several neighbours may have the same address.
             let deadline = Deadline::after(PROBE_WAIT);
-            while let Some(Claim { ip, hardware, link }) = next_claim(sockets, deadline)? {
+            while let Some(claim) = next_claim(sockets, deadline)? {
                 for (query, replies) in queries.iter().zip(found.iter_mut()) {
-                    if query.ip == ip && link == Some(query.interface.index) {
-                        replies.insert(hardware);
+                    if claim.answers(query) {
+                        replies.insert(claim.hardware);
                     }
                 }
             }
@@ -221,6 +223,17 @@ struct Claim {
     hardware: [u8; 6],
     /// The index of the interface on which the packet arrived.
     link: Option<u32>,
+    /// Whether the packet is marked as a reply, which an announcement is not.
+    is_reply: bool,
+}
+
+impl Claim {
+    /// An announcement is no answer, because a machine that hears no query can still send it.
+    fn answers(&self, query: &NeighbourQuery<'_>) -> bool {
+        // The reply to a solicitation without a source is not marked (RFC 4861, section 7.2.4).
+        let is_reply = self.is_reply || (query.ip.is_ipv6() && query.source.is_none());
+        is_reply && query.ip == self.ip && self.link == Some(query.interface.index)
+    }
 }
 
 /// Waits for the next claim on any of `sockets`. Returns `None` once `deadline` has passed.
@@ -228,17 +241,16 @@ fn next_claim(sockets: &[OwnedFd], deadline: Deadline) -> io::Result<Option<Clai
     let mut frame = [0; 128];
     while let Some(ready) = wait_for_first(sockets, Interest::Reading, deadline)? {
         let (count, link) = recvfrom::<LinkAddr>(sockets[ready].as_raw_fd(), &mut frame)?;
-        if let Some((ip, hardware)) = claim(&frame[..count]) {
-            let link = link.and_then(|address| u32::try_from(address.ifindex()).ok());
-            return Ok(Some(Claim { ip, hardware, link }));
+        let link = link.and_then(|address| u32::try_from(address.ifindex()).ok());
+        if let Some(claim) = claim(&frame[..count], link) {
+            return Ok(Some(claim));
         }
     }
     Ok(None)
 }
 
-/// Parses an ARP packet or a neighbour advertisement. Returns the IP address that the sender
-/// claims, and the sender's Ethernet address.
-fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
+/// Parses an ARP packet or a neighbour advertisement that has arrived on the interface `link`.
+fn claim(frame: &[u8], link: Option<u32>) -> Option<Claim> {
     let at = |offset: usize| frame.get(offset..).unwrap_or_default();
 
     // The EtherType is at offset 12 of the frame.
@@ -247,7 +259,9 @@ fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
         [0x08, 0x06, _, _, 0x08, 0, 6, 4, ..] => {
             let sender_hardware = at(22).first_chunk::<6>()?;
             let sender_ip = at(28).first_chunk::<4>()?;
-            Some((IpAddr::from(*sender_ip), *sender_hardware))
+            // The operation is at offset 20, and 2 means "reply".
+            let is_reply = at(20).starts_with(&[0, 2]);
+            Some(Claim { ip: IpAddr::from(*sender_ip), hardware: *sender_hardware, link, is_reply })
         }
         // EtherType IPv6, an ICMP payload, and hop limit 255. The ICMP type is at offset 54.
         [0x86, 0xdd, _, _, _, _, _, _, ICMPV6, 255, ..]
@@ -255,7 +269,8 @@ fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
         {
             let ethernet_source = at(6).first_chunk::<6>()?;
             let target_ip = at(62).first_chunk::<16>()?;
-            Some((IpAddr::from(*target_ip), *ethernet_source))
+            let is_reply = frame.get(58)? & SOLICITED_FLAG != 0;
+            Some(Claim { ip: IpAddr::from(*target_ip), hardware: *ethernet_source, link, is_reply })
         }
         _ => None,
     }
