@@ -259,6 +259,11 @@ fn main_definition(args: &mut Args) -> Result<Option<MainDefinition>, UsageError
         if keys.is_empty() {
             return Ok(None);
         }
+        if args.has_separator {
+            let message = "nothing follows `--`: set the variable that names the program, or leave \
+                           out the keys and the `--`";
+            return Err(args.error(message));
+        }
         // The words are not quoted, because one may be a secret that has lost its flag.
         let message = "unexpected argument: a program comes after `--`, and its keys before that, \
                        as in quorate serve stop=2m -- ./worker";

@@ -490,9 +490,10 @@ pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
 }
 
 /// Returns whether `finding` warns of something that keeps no service from running: short runs
-/// (R300), or an empty argument (R302).
+/// (R300), or a slip in a command line (R302).
 fn is_mere_warning(finding: &Finding) -> bool {
-    finding.is(Code::ServiceKeepsExiting) || finding.is(Code::EmptyArgument)
+    let codes = [Code::ServiceKeepsExiting, Code::EmptyArgument, Code::AddressMissing];
+    codes.into_iter().any(|code| finding.is(code))
 }
 
 /// Returns whether `finding` reports an obstacle that a service runner has found.

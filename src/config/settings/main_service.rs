@@ -3,6 +3,8 @@
 //! The keys are parsed like those of `quorate service add`, with CMD as the last step of `run`. The
 //! words of CMD never pass through YAML, so they may contain any text, and have no limit of size.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::keys::Shape;
@@ -16,6 +18,10 @@ pub const NAME: &str = "main";
 /// command line, and is the same on all nodes, so a deploy makes none outdated. It is part of the
 /// wire protocol.
 pub const COMMAND_LINE: &str = "command-line";
+
+/// How long a rolling update may take from one daemon to the last. Kubernetes needs up to three
+/// minutes with the supplied manifests.
+pub const ROLLOUT_WITHIN: Duration = Duration::from_secs(300);
 
 /// A valid definition of the service `main`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

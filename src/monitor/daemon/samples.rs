@@ -27,6 +27,7 @@ use quorate_config::assessment::{
     Causes, GAVE_UP, SelfReports, advice_for_wait, awaits_pull, is_about_obstacle, is_about_probe,
 };
 use quorate_config::settings::duration;
+use quorate_config::settings::main_service::ROLLOUT_WITHIN;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
@@ -45,9 +46,6 @@ const PULL_WITHIN: Duration = Duration::from_secs(600);
 /// is removed once the service has run for 60 s without a failure. If it is still there after 90 s,
 /// the service has failed again in the meantime.
 const TRIAL_WITHIN: Duration = Duration::from_secs(90);
-/// How long a rolling update may take from one daemon to the last. Kubernetes needs up to three
-/// minutes with the supplied manifests.
-const ROLLOUT_WITHIN: Duration = Duration::from_secs(300);
 
 /// The length limit for the advice in an alert. It is twice `REASON_BYTES_MAX`, because advice may
 /// contain a command, which is useless if truncated.
@@ -193,8 +191,9 @@ fn finding_sample<'a>(
 /// Returns a key for the cause of `finding`. An incident can have several causes, and the key tells
 /// them apart. When a new cause appears in an open incident, the contacts get a reminder (M32).
 fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
-    // A program that keeps exiting on the next master too is not worth another alert.
-    if finding.is(Code::ServiceKeepsExiting) {
+    // A program that keeps exiting on the next master too is not worth another alert, and neither is
+    // a second follower that misses an address.
+    if finding.is(Code::ServiceKeepsExiting) || finding.is(Code::AddressMissing) {
         return IncidentCause::new("", "", None);
     }
 

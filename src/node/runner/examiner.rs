@@ -54,7 +54,7 @@ struct Subject {
     /// The current term and the master's name, if this node is a follower.
     follows: Option<(u64, String)>,
     /// The addresses that the master has for the service of the command line.
-    main_addresses: Vec<String>,
+    main_addresses: Vec<IpAddr>,
     /// The number of times that the runner has read the service files.
     load_count: u64,
 }
@@ -112,7 +112,8 @@ impl Examiner {
             subject.in_force.members.clone_from(&situation.members);
             subject.stopped.clone_from(&situation.stopped);
             subject.follows.clone_from(&situation.follows);
-            subject.main_addresses.clone_from(&situation.main_addresses);
+            let addresses = situation.main_addresses.iter();
+            subject.main_addresses = addresses.filter_map(|it| it.parse().ok()).collect();
         });
     }
 

@@ -28,11 +28,11 @@ const MACHINES_MAX: usize = 4;
 /// Queries the network for the addresses of `services`, and returns which machines have answered.
 /// `master` is the master's own IP address, if known, and `term` is its election term.
 ///
-/// The master may have another command line than this node. So of this node's addresses for that
-/// service, only those are queried that are among the master's `main_addresses` (R302).
+/// The master may have another command line than this node, so `main_addresses` has its addresses for
+/// that service (R302).
 pub(super) fn ask<'a>(
     services: impl Iterator<Item = &'a Service>,
-    main_addresses: &[String],
+    main_addresses: &[IpAddr],
     term: u64,
     master: Option<IpAddr>,
 ) -> io::Result<Vec<AddressAnswers>> {
@@ -47,10 +47,8 @@ pub(super) fn ask<'a>(
     let view = Interfaces::open()?.view()?;
     let mut service_queries = Vec::new();
     for service in services {
-        let on_master = service.addresses.iter().filter(|address| {
-            service.digest != COMMAND_LINE || main_addresses.contains(&address.ip.to_string())
-        });
-        for query in on_master.filter_map(|address| query_for(&view, address)) {
+        let addresses = addresses_on_master(service, main_addresses);
+        for query in addresses.iter().filter_map(|address| query_for(&view, address)) {
             service_queries.push((&service.name, query));
         }
     }
@@ -89,6 +87,25 @@ pub(super) fn ask<'a>(
     Ok(found)
 }
 
+/// Returns the addresses that the master has for `service`. For the service of a command line, these
+/// are `main_addresses`, with the prefix length and the interface that this node has for them, if any.
+fn addresses_on_master(service: &Service, main_addresses: &[IpAddr]) -> Vec<ServiceAddress> {
+    if service.digest != COMMAND_LINE {
+        return service.addresses.clone();
+    }
+
+    let with_own_options = |&ip: &IpAddr| {
+        let bare = ServiceAddress { ip, length: host_length(ip), interface: None, label: None };
+        service.addresses.iter().find(|own| own.ip == ip).cloned().unwrap_or(bare)
+    };
+    main_addresses.iter().map(with_own_options).collect()
+}
+
+/// Returns the prefix length of a network that has only `ip`.
+fn host_length(ip: IpAddr) -> u8 {
+    if ip.is_ipv4() { 32 } else { 128 }
+}
+
 /// Filters `machines`, the hardware addresses that answered an ARP or neighbour query for a service
 /// address. Returns those that may not belong to the master.
 ///
@@ -125,8 +142,7 @@ fn query_for<'a>(view: &'a NetworkView, address: &ServiceAddress) -> Option<Neig
         // source address, if the service names the interface. A /32 or /128 address is skipped,
         // because it has no local network to query.
         None => {
-            let single_host_length = if ip.is_ipv4() { 32 } else { 128 };
-            if address.length >= single_host_length {
+            if address.length >= host_length(ip) {
                 return None;
             }
             NeighbourQuery { interface: named?, ip, source: None }

@@ -29,8 +29,8 @@ pub(super) const REHEARSE: &str = "rehearse";
 /// The variable that carries a `ProgramSetup` to the helper, as JSON. In this form, a variable such
 /// as `LD_PRELOAD` has no effect on quorate's own processes, and `ps` does not show it.
 const SETUP_VARIABLE: &str = "QUORATE_PROGRAM_SETUP";
-/// The file that error messages advise to correct.
-const SERVICE_FILE: &str = "the service file";
+/// What error messages advise to correct.
+const DEFINITION: &str = "the service file or command line";
 /// The maximum number of warnings about one `env_file`.
 const WARNINGS_MAX: usize = 10;
 
@@ -232,5 +232,5 @@ pub(super) fn trusted(program: &str, owners: Owners) -> Result<(), String> {
         let name = program_name(program);
         return Err(format!("{name} does not exist: put a comma before each of its arguments"));
     }
-    trusted_path::check_for(Path::new(program), owners, SERVICE_FILE).map_err(|why| why.to_string())
+    trusted_path::check_for(Path::new(program), owners, DEFINITION).map_err(|why| why.to_string())
 }

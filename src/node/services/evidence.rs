@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_config::assessment::SelfReports;
+use quorate_config::settings::main_service;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::Finding;
@@ -17,6 +18,7 @@ use quorate_config::wire::services::{AddressAnswers, ServiceReport, ServiceState
 use quorate_system::poll::Deadline;
 
 use super::Services;
+use super::missing_address::MainAddresses;
 
 /// How long a service must have been running before this node evaluates which machines reply for
 /// its IP addresses. Earlier replies may date from before the service started.
@@ -44,6 +46,8 @@ impl Services {
         let is_reported =
             |name: &String| runner.services.get(name).is_some_and(|it| it.mistake.is_some());
         examination.unloaded.retain(|name, _| !is_reported(name));
+        let own_main = runner.services.get(main_service::NAME);
+        let own_addresses = own_main.map(|it| it.addresses.clone()).unwrap_or_default();
         let settled_services = note_running(&mut state.answers_current, status);
         drop(state);
 
@@ -52,7 +56,11 @@ impl Services {
         let when = if status.is_master(node) { "again" } else { "in a failover" };
         let defects = examination.defects.iter().map(|(name, why)| {
             let message = format!("{node} could not start {name} {when}");
-            let advice = format!("repair that on {node}; no reload is needed");
+            let advice = if self.main.is_some() && name == main_service::NAME {
+                format!("repair that on {node}; restart its daemon only if you change a key")
+            } else {
+                format!("repair that on {node}; no reload is needed")
+            };
             Finding::risk(Code::StartWouldFail, message, advice)
                 .with_detail(&format!(": {why}"))
                 .of(name)
@@ -75,6 +83,20 @@ impl Services {
             {
                 found.push(finding);
             }
+        }
+
+        if let Some(main) = settled_services.iter().find(|it| it.is_from_command_line())
+            && let Some(master) = &main.node
+        {
+            let addresses = MainAddresses {
+                node,
+                own: &own_addresses,
+                uptime: Duration::from_millis(status.uptime_ms),
+                master,
+                on_master: &main.addresses,
+                is_same_network: examination.answers.iter().any(|it| it.service == main.name),
+            };
+            found.extend(addresses.finding());
         }
 
         // Add a finding if the periodic examination of the services hangs or has a network error.

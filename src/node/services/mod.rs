@@ -18,6 +18,7 @@ mod changes;
 pub mod order;
 mod readings;
 mod missing;
+pub(crate) mod missing_address;
 mod sharing;
 mod older_nodes;
 pub mod report;

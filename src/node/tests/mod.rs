@@ -12,6 +12,7 @@ mod fixtures;
 pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
+pub(crate) mod missing_address;
 pub(crate) mod network;
 pub(crate) mod service_order;
 pub(crate) mod setup;

@@ -781,8 +781,12 @@ codes! {
         AddressUnanswered = "address-unanswered":
             "A follower gets no answer for the address of a running service, so either it or the \
              master is not in the network of the clients.",
-            "Check the cables, switch ports and VLANs of both. `announce: off` in the service \
-             file turns this test off.";
+            "Check the cables, switch ports and VLANs of both. The service's key `announce` \
+             turns this test off, with the value `off`.";
+        AddressMissing = "address-missing":
+            "The master runs main without an address that a follower has had on its command line \
+             for at least five minutes.",
+            "Give every quorate serve the same `address`, and restart the changed daemons.";
         AlertsSilenced = "alerts-silenced":
             "A silence or a maintenance window holds back the alerts about the cluster, a node or \
              a service.",

@@ -13,7 +13,7 @@ use rustix::fs::{Access, Mode, OFlags, access, fcntl_setfl, open, openat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
 
-use super::SERVICE_FILE;
+use super::DEFINITION;
 
 /// The maximum size of an `env_file`. The kernel accepts no longer variable (execve(2)).
 const ENV_FILE_KIB_MAX: u64 = 128;
@@ -26,9 +26,9 @@ const ALWAYS: OFlags = OFlags::CLOEXEC.union(OFlags::NOCTTY).union(OFlags::NONBL
 pub(super) fn read_variables(path: &str, owners: Owners) -> Result<EnvFile, String> {
     // The advice about owners must not be given for a device such as /dev/null.
     if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
-        return Err(format!("env_file: {path} is not a regular file; correct {SERVICE_FILE}"));
+        return Err(format!("env_file: {path} is not a regular file; correct {DEFINITION}"));
     }
-    trusted_path::check_owners_for(Path::new(path), owners, SERVICE_FILE)
+    trusted_path::check_owners_for(Path::new(path), owners, DEFINITION)
         .map_err(|why| format!("env_file: {why}"))?;
     read_limited(path).map(env_file::parse).map_err(|error| unusable("env_file", path, &error))
 }
@@ -128,5 +128,5 @@ pub(super) fn unusable(key: &str, path: &str, error: &io::Error) -> String {
     } else {
         ""
     };
-    format!("{key}: cannot use {path}: {error}; {remedy}correct {SERVICE_FILE}")
+    format!("{key}: cannot use {path}: {error}; {remedy}correct {DEFINITION}")
 }

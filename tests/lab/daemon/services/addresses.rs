@@ -360,7 +360,9 @@ fn another_machine_that_answers_for_a_service_address_is_detected() {
 /// R266
 #[test]
 fn a_follower_that_gets_no_arp_reply_for_a_service_address_is_detected() {
-    let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
+    // The follower still hears these frequent announcements, which are no replies.
+    let definition = format!("{BOTH}announce: 1s\n");
+    let Some((scene, holder)) = AddressCluster::start(&definition) else { return };
     let follower = (holder + 1) % 3;
     let follower_ip = format!("10.99.0.{}", follower + 1);
 
@@ -385,10 +387,8 @@ fn a_follower_with_another_command_line_shows_and_tests_the_addresses_of_the_mas
     let start = |it: &mut ServiceCluster| it.start_with_program(&[&key, "--", "sleep", "600"]);
     let Some((mut scene, master)) = AddressCluster::start_by(start) else { return };
 
-    // One follower gains an address that no machine has, and the other loses all of its own.
-    let changed = (master + 1) % 3;
-    let key = format!("address=10.99.0.100,{}", of_master.join(","));
-    scene.services.deploy(changed, &[&key, "--", "sleep", "600"]);
+    // One follower gets an address that no machine has, and the other gets none.
+    scene.services.deploy((master + 1) % 3, &["address=10.99.0.100", "--", "sleep", "600"]);
     scene.services.await_main();
     scene.services.deploy((master + 2) % 3, &["--", "sleep", "600"]);
     assert_eq!(scene.services.await_main(), master);

@@ -132,6 +132,7 @@ fn a_mistake_in_the_command_line_is_refused_before_a_cluster_is_founded() {
     refused(&["--", "/no/such/worker"], 66, &["/no does not exist"]);
     refused(&["--", unexecutable.to_str().unwrap()], 77, &["notes is not executable"]);
     refused(&["stop=soon", "--", "true"], 2, &["`stop`", "not a duration"]);
+    refused(&["stop=1m", "--"], 2, &["nothing follows `--`"]);
     refused(&["./worker"], 2, &["a program comes after `--`"]);
 
     node.arguments = vec!["--".to_owned(), "true".to_owned()];
