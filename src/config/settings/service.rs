@@ -220,6 +220,11 @@ pub struct ServiceAddress {
     pub label: Option<String>,
 }
 
+/// Returns the prefix length of a network that has only `ip`.
+pub fn host_length(ip: IpAddr) -> u8 {
+    if ip.is_ipv4() { 32 } else { 128 }
+}
+
 /// The command that prints how recent this node's data is, and how often it runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServicePosition {
@@ -506,7 +511,7 @@ impl std::str::FromStr for ServiceAddress {
             return Err("no interface can take over such an address".into());
         }
 
-        let length_max: u8 = if ip.is_ipv4() { 32 } else { 128 };
+        let length_max = host_length(ip);
         let length = match length {
             Some(digits) => {
                 digits.parse::<u8>().ok().filter(|bits| (1..=length_max).contains(bits))

@@ -17,7 +17,7 @@ use std::io;
 use std::net::IpAddr;
 
 use quorate_config::settings::main_service::COMMAND_LINE;
-use quorate_config::settings::service::{Service, ServiceAddress};
+use quorate_config::settings::service::{Service, ServiceAddress, host_length};
 use quorate_config::wire::services::AddressAnswers;
 use quorate_system::interfaces::{Interfaces, NetworkView};
 use quorate_system::neighbours::{Announcer, NeighbourQuery, hardware_text};
@@ -99,11 +99,6 @@ fn addresses_on_master(service: &Service, main_addresses: &[IpAddr]) -> Vec<Serv
         service.addresses.iter().find(|own| own.ip == ip).cloned().unwrap_or(bare)
     };
     main_addresses.iter().map(with_own_options).collect()
-}
-
-/// Returns the prefix length of a network that has only `ip`.
-fn host_length(ip: IpAddr) -> u8 {
-    if ip.is_ipv4() { 32 } else { 128 }
 }
 
 /// Filters `machines`, the hardware addresses that answered an ARP or neighbour query for a service

@@ -56,7 +56,7 @@ impl Services {
         let when = if status.is_master(node) { "again" } else { "in a failover" };
         let defects = examination.defects.iter().map(|(name, why)| {
             let message = format!("{node} could not start {name} {when}");
-            let advice = if self.main.is_some() && name == main_service::NAME {
+            let advice = if self.main_named(name).is_some() {
                 format!("repair that on {node}; restart its daemon only if you change a key")
             } else {
                 format!("repair that on {node}; no reload is needed")

@@ -90,7 +90,7 @@ impl Services {
     }
 
     /// Returns the definition of the service `name` if it comes from the command line.
-    fn main_named(&self, name: &str) -> Option<&MainDefinition> {
+    pub(super) fn main_named(&self, name: &str) -> Option<&MainDefinition> {
         if name == main_service::NAME { self.main.as_ref() } else { None }
     }
 

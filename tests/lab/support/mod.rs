@@ -1,5 +1,6 @@
 //! Support code that only the lab tests use: namespaces, external programs, and stubs for them.
 
+pub(crate) mod code_blocks;
 pub(crate) mod checkers;
 pub(crate) mod extensions;
 pub(crate) mod findings;

@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use super::eventually;
 use super::inits::{INITS, Machine};
 use super::unit_logs::start_journal;
+use crate::lab::support::code_blocks::first_block;
 use crate::lab::support::network::{Network, require};
 use crate::lab::support::weights;
 use crate::support::cluster_timing::DEAD_AFTER_MS;
@@ -296,11 +297,7 @@ fn restart_loop() -> String {
 
 /// Returns the first code block of the page at `path` that contains `text`.
 fn block(path: &str, text: &str) -> String {
-    let page = pages::page(path).text;
-    let found = pages::pieces(&page).into_iter().find_map(|piece| {
-        let pages::Piece::Block(_, _, lines) = piece else { return None };
-        Some(lines.join("\n")).filter(|block| block.contains(text))
-    });
+    let found = first_block(path, |_, block| block.contains(text));
     found.unwrap_or_else(|| panic!("{path} has no code block with `{text}`"))
 }
 

@@ -11,9 +11,10 @@ use rustix::fs::{XattrFlags, setxattr};
 use rustix::process::geteuid;
 use tempfile::TempDir;
 
+use crate::lab::support::code_blocks::first_block;
 use crate::lab::support::network::{apart, require};
 use crate::support::command::{QUORATE, copy_program, run};
-use crate::support::pages::{self, Piece};
+use crate::support::pages;
 use crate::support::skipping::skip;
 
 const ANNA: u32 = 4711;
@@ -73,11 +74,7 @@ pub(super) fn play(place: &TempDir, script: &str) -> Option<String> {
 }
 
 fn first_shell_block(path: &str) -> String {
-    let page = pages::page(path).text;
-    let block = pages::pieces(&page).into_iter().find_map(|piece| {
-        if let Piece::Block(_, "sh", lines) = piece { Some(lines.join("\n")) } else { None }
-    });
-    block.unwrap()
+    first_block(path, |language, _| language == "sh").unwrap()
 }
 
 #[test]
