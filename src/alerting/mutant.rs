@@ -91,12 +91,9 @@ pub enum MonitorRule {
     Standby,
     /// M8: a change of master is reported if cluster.yaml asks for it.
     Failovers,
-    /// M9: incidents about the cluster itself are only opened once all voters run a release that
-    /// supports them.
+    /// M9: no incident about the cluster itself is opened while a voter is known to run a release
+    /// that does not support them.
     UpgradeFirst,
-    /// M9: incidents about the cluster itself are enabled once all voters have been upgraded. This
-    /// is recorded, so they stay enabled even if a voter's release later becomes unknown.
-    UpgradeIsRecorded,
     /// M10: voters that have no master send an alert about the lost quorum.
     NoQuorum,
     /// M10: the voters on one side of a network partition send only one quorum alert between them.

@@ -94,7 +94,7 @@ pub(crate) struct Beats {
     /// Whether all voters run a release that supports [`SubjectState::beat_bound`], the latest time
     /// at which a job may have sent an unrecorded heartbeat. `None` if their releases are not
     /// known.
-    knows_bounds: Option<bool>,
+    knows_bounds: bool,
 }
 
 impl Beats {
@@ -105,7 +105,7 @@ impl Beats {
             waits: BTreeMap::new(),
             runs: BTreeMap::new(),
             follows_vacancy: false,
-            knows_bounds: None,
+            knows_bounds: true,
         }
     }
 
@@ -120,7 +120,7 @@ impl Beats {
         let (from, until) = roster.vacancy(self.took_over.local);
         let is_long_gap = from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
         self.follows_vacancy = roster.has_lease_holder() && is_long_gap;
-        self.knows_bounds = roster.knows_beat_bounds;
+        self.knows_bounds = !roster.unsupported.beat_bounds;
     }
 
     /// Returns the verdict on a beat check. Also updates the job's progress and `beat_bound` in
@@ -457,18 +457,16 @@ impl Beats {
     /// bound.
     fn update_beat_bound(&self, state: &mut SubjectState, unrecorded_until: WallTime) {
         let took_over = self.took_over.wall;
-        match self.knows_bounds {
-            // No earlier master can have received a beat after this takeover, so store the takeover
-            // time as the bound. Keep an existing bound, though. Otherwise each failover would
-            // extend the wait for the next beat.
-            Some(true) if took_over < unrecorded_until && keeps(MonitorRule::BeatBound) => {
-                state.beat_bound.get_or_insert(took_over);
-            }
+        if !self.knows_bounds {
             // Some voter runs an older release that does not know `beat_bound`. That voter may have
             // been master since the field was set, and would not have cleared it when a beat
             // arrived. The value may therefore be stale, so discard it.
-            Some(false) => state.beat_bound = None,
-            Some(true) | None => {}
+            state.beat_bound = None;
+        } else if took_over < unrecorded_until && keeps(MonitorRule::BeatBound) {
+            // No earlier master can have received a beat after this takeover, so store the takeover
+            // time as the bound. Keep an existing bound, though. Otherwise each failover would
+            // extend the wait for the next beat.
+            state.beat_bound.get_or_insert(took_over);
         }
     }
 

@@ -217,10 +217,8 @@ impl IncidentTracker {
         self.drop_unmonitored(record, config, now.wall);
 
         // As long as any voter runs a release without support for warnings, they count as outages
-        // (M21). If a voter's release is unknown, leave the flag unchanged.
-        if let Some(knows_warnings) = roster.knows_warnings {
-            record.warnings_are_outages = !knows_warnings && !config.checks.is_empty();
-        }
+        // (M21).
+        record.warnings_are_outages = roster.unsupported.warnings && !config.checks.is_empty();
 
         // Find the nodes whose votes do not count: those that have never reached a target, and
         // those whose own network is down.

@@ -36,14 +36,7 @@ pub struct ClusterSample {
     /// The node that holds the master lease. It evaluates checks and sends alerts even while it is
     /// not allowed to run services.
     pub lease_holder: Option<Name>,
-    /// Whether all voters run a release that supports incidents about nodes. `None` while the
-    /// release of any voter is unknown.
-    pub is_upgraded: Option<bool>,
-    /// Whether all voters run a release that supports warnings. `None` if this is unknown.
-    pub knows_warnings: Option<bool>,
-    /// Whether all voters run a release that supports `beat_bound`, the recorded upper bound on the
-    /// time of a job's last heartbeat (M29). `None` if this is unknown.
-    pub knows_beat_bounds: Option<bool>,
+    pub unsupported: UnsupportedFeatures,
     /// Whether this node has learned that it was removed from the cluster.
     pub is_removed: bool,
     /// The former masters that have not cleaned up, and may therefore still hold resources such as
@@ -52,6 +45,17 @@ pub struct ClusterSample {
     pub holders: Vec<Name>,
     /// The members that run the small build of quorate, which cannot send alerts.
     pub small: Vec<Name>,
+}
+
+/// The features that the release of some voter lacks, according to that voter's hello. A voter that
+/// has not connected since this daemon started lacks none (M9).
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UnsupportedFeatures {
+    /// Incidents about the nodes and the quorum.
+    pub cluster_incidents: bool,
+    pub warnings: bool,
+    /// `beat_bound`, the recorded upper bound on the time of a job's last heartbeat (M29).
+    pub beat_bounds: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -140,9 +144,7 @@ pub struct Roster {
     /// All voters except this node.
     pub voters: Vec<KnownVoter>,
     pub(crate) master: Option<Name>,
-    pub(crate) is_upgraded: Option<bool>,
-    pub(crate) knows_warnings: Option<bool>,
-    pub(crate) knows_beat_bounds: Option<bool>,
+    pub(crate) unsupported: UnsupportedFeatures,
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
     pub(crate) small: Vec<Name>,
@@ -178,10 +180,8 @@ impl Roster {
     pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
         self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
         self.master = sample.master;
-        self.is_upgraded = sample.is_upgraded;
-        self.knows_warnings = sample.knows_warnings;
+        self.unsupported = sample.unsupported;
         self.is_removed = sample.is_removed;
-        self.knows_beat_bounds = sample.knows_beat_bounds;
         self.holders = sample.holders;
         self.small = sample.small;
 

@@ -81,12 +81,11 @@ impl VoterTracker {
                 if watch.is_active { BlackoutCheck::Pending } else { BlackoutCheck::Done };
         }
 
-        // Enable incidents about the cluster itself only once all voters run a release that
-        // supports them. While a voter's release is unknown, assume that nothing has changed (M9).
-        let was_active = watch.is_active && keeps(MonitorRule::UpgradeIsRecorded);
-        let is_upgraded = self.roster.is_upgraded.unwrap_or(was_active);
-        watch.is_active = (is_upgraded || !keeps(MonitorRule::UpgradeFirst))
-            && (config.watch.covers_cluster() || config.watch.checks.is_some());
+        // An old voter that became master would drop the incidents about the cluster itself (M9).
+        let has_old_voter =
+            self.roster.unsupported.cluster_incidents && keeps(MonitorRule::UpgradeFirst);
+        watch.is_active =
+            !has_old_voter && (config.watch.covers_cluster() || config.watch.checks.is_some());
 
         self.note_vacancy(record, config, now);
         self.note_stops(&mut record.watch, config, now);

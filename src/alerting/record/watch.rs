@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WatchRecord {
-    /// Whether incidents about the cluster itself are enabled. They are enabled once all voters
-    /// have been seen running a release that supports them (M9).
+    /// Whether incidents about the cluster itself are enabled. They are disabled while the master
+    /// knows of a voter whose release does not support them (M9).
     pub is_active: bool,
     /// The unreachable voters that were shut down cleanly, with the time of each shutdown.
     pub stopped: BTreeMap<Name, WallTime>,

@@ -232,7 +232,7 @@ impl QuorumWatch {
         // handed it over to a master.
         self.memory.open.take_if(|own| is_adopted(record, &own.incident));
 
-        // `is_active` is only set once all voters have been seen to support such incidents (M9).
+        // `is_active` is not set while a voter is known to lack support for such incidents (M9).
         if !record.watch.is_active {
             return;
         }

@@ -24,6 +24,10 @@ fn with_job(nodes: usize) -> World {
     let mut world = settled(nodes, config);
     world.command(MonitorCommand::Beat { check: check_name(1), failure: None });
     world.run_for(10);
+
+    // The first takeover after a beat is recorded (M29). Later ones change nothing.
+    world.elect(0);
+    world.run_for(10);
     world
 }
 

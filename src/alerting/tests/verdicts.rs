@@ -444,13 +444,14 @@ fn a_late_beat_opens_an_incident_and_frequent_beats_cause_no_commits() {
     let mut world = settled(3, config);
 
     // The job reports a success (a "beat") every 50 s, which is on time. These reports cause no
-    // commit, even after a failover.
+    // commit, and a failover finds the check up.
     beat(&mut world, None);
     let recorded = world.committed.clone();
     (0..5).for_each(|_| beat(&mut world, None));
+    assert_eq!(world.committed, recorded);
     world.fail_over();
     world.run_for(50);
-    assert_eq!((world.state(0), &world.committed), (CheckState::Up, &recorded));
+    assert_eq!(world.state(0), CheckState::Up);
 
     // The job sends no further success report (beat), so the check goes down once the next one is
     // overdue.

@@ -276,13 +276,14 @@ fn a_warning_keeps_its_severity_and_its_key_through_a_rename() {
 fn a_warning_counts_as_an_outage_until_all_voters_are_upgraded() {
     shows(&[MonitorRule::WarningsAfterUpgrade], || {
         let mut world = settled(3, config(3, 1, 1));
-        world.learn_releases(Some(false));
+        world.learn_releases(false);
         world.warns_for(0, 20);
         world.elect(1);
+        world.learn_releases(false);
         world.run_for(20);
         assert_eq!(world.changes(), ["down critical: up to down"]);
 
-        world.learn_releases(Some(true));
+        world.learn_releases(true);
         world.run_for(20);
         assert_eq!((world.state(0), world.changes().len()), (CheckState::Warning, 2));
     });

@@ -900,27 +900,31 @@ fn nothing_is_reported_or_recorded_if_watching_is_turned_off() {
 
 /// M9
 #[test]
-fn self_monitoring_starts_once_all_voters_are_upgraded_and_survives_losing_one() {
-    shows(&[MonitorRule::UpgradeFirst, MonitorRule::UpgradeIsRecorded], || {
+fn self_monitoring_waits_for_a_voter_that_has_said_it_is_old() {
+    shows(&[MonitorRule::UpgradeFirst], || {
         let mut world = WatchedWorld::new(config(3, 0));
         world.watchers[2].is_outdated = true;
         world.run_for(10);
         world.crash(2);
         assert_eq!(world.notices_during(100), NOTHING);
 
-        // Upgrade node 2. The master then records that all voters are upgraded, which enables
-        // self-monitoring.
-        //
-        // Then crash node 2 and restart the other nodes, so that no running node knows which
-        // release node 2 has. Self-monitoring must stay enabled, because the upgrade is in the
-        // committed record.
         world.watchers[2].is_outdated = false;
         world.start(2);
         world.run_for(10);
         world.crash(2);
-        (0..2).for_each(|node| world.start(node));
         assert_eq!(world.notices_during(40), ["node n2 down"]);
     });
+}
+
+/// M9
+#[test]
+fn a_voter_that_was_never_heard_is_reported_and_so_is_the_lost_quorum() {
+    let mut world = WatchedWorld::new(config(3, 0));
+    world.crash(2);
+    assert_eq!(world.notices_during(700), ["node n2 down"]);
+
+    world.crash(1);
+    assert_eq!(world.notices_during(200), ["quorum at n0 down"]);
 }
 
 /// M10

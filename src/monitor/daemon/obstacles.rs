@@ -277,10 +277,7 @@ fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, &'static str)> {
     if !watch.notify.iter().any(is_active) {
         Some((Risk, "there is no default contact, or it is paused"))
     } else if !view.record.watch.is_active {
-        Some((
-            Expected,
-            "that begins once the master has seen all voters with release 0.7 or later",
-        ))
+        Some((Expected, "that begins once no voter runs a release before 0.7"))
     } else {
         None
     }

@@ -227,12 +227,11 @@ impl Recording {
     fn fill_from(&self, peer: &Name) -> Result<(), String> {
         // Do not copy history from a peer that runs an older release. Such a peer keeps counting
         // uptime even when its check states are outdated, so its history may be wrong (M13).
-        //
-        // The same goes for an unknown release, because `None` is less than any `Some`.
         let connections = self.monitor.driver.connections();
         let connection = connections.iter().find(|(id, _)| *id.as_str() == **peer);
-        if connection.and_then(|(_, it)| it.peer_info.level) < Some(FeatureLevel::RECORDS) {
-            return Err("its release is unknown, or counts unconfirmed uptime".to_owned());
+        let level = connection.and_then(|(_, it)| it.peer_info.level);
+        if level.is_some_and(|level| level < FeatureLevel::RECORDS) {
+            return Err("its release counts unconfirmed uptime".to_owned());
         }
 
         let ask = |request: &[u8]| self.monitor.ask_history(peer, request);

@@ -15,7 +15,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 use log::Level;
-use quorate_alerting::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use quorate_alerting::cluster::roster::{
+    ClusterSample, Roster, UnsupportedFeatures, VoterLink, VoterSample,
+};
 use quorate_alerting::sending::quorum::{QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_node::core::driver::Driver;
@@ -145,9 +147,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     let master = status.master.as_ref().map(|master| &master.id);
     let snapshot = driver.snapshot();
     let lease_holder = master.or(snapshot.lease_holder.as_ref());
-    // `level` says which features the releases of all voters support. Only the node that holds the
-    // master's lease needs it, so it is `None` on other nodes.
-    let level = if lease_holder == Some(&status.node) { driver.voters_level() } else { None };
+    let level = driver.lowest_known_level();
 
     // Find the former masters that may not have released their resources yet, such as a service's
     // IP address.
@@ -169,9 +169,11 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
         lease_holder: lease_holder.map(name),
-        is_upgraded: level.map(|level| level >= FeatureLevel::RECORDS),
-        knows_warnings: level.map(|level| level >= FeatureLevel::WARNINGS),
-        knows_beat_bounds: level.map(|level| level >= FeatureLevel::UPLINK),
+        unsupported: UnsupportedFeatures {
+            cluster_incidents: level < FeatureLevel::RECORDS,
+            warnings: level < FeatureLevel::WARNINGS,
+            beat_bounds: level < FeatureLevel::UPLINK,
+        },
         is_removed: driver.accepted().config.members.find(&status.node).is_none()
             || driver.network().is_some_and(|network| network.is_removed()),
     }

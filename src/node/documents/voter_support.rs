@@ -21,7 +21,7 @@ pub(crate) fn check_edit(driver: &Driver, old: &Document, new: &Document) -> Res
     let old = ClusterDocument::of(old);
     let new = ClusterDocument::of(new);
 
-    check(Some(driver.lowest_known_level()), old, new)?;
+    check(driver.lowest_known_level(), old, new)?;
     check_builds(&driver.small_peers(), old, new)
 }
 
@@ -55,15 +55,12 @@ pub fn check_builds(
 }
 
 /// Rejects an edit from `old` to `new` that needs a newer release than some voter runs. `level` is
-/// the lowest feature level among the voters, if it is known.
+/// the lowest feature level among the voters.
 pub fn check(
-    level: Option<FeatureLevel>,
+    level: FeatureLevel,
     old: &ClusterDocument,
     new: &ClusterDocument,
 ) -> Result<(), String> {
-    // There is nothing to check if it is unknown which features the voters support, or if they all
-    // support every feature of this release.
-    let Some(level) = level else { return Ok(()) };
     if level >= FeatureLevel::CURRENT {
         return Ok(());
     }

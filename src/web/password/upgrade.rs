@@ -155,25 +155,15 @@ impl WebInterface {
         if matches!(answer, PeerAnswer::Noted) { Ok(()) } else { Err(answer.into_failure()) }
     }
 
-    /// Answers `Noted` if every member, including observers, can verify Argon2id hashes. The answer
-    /// is negative if any member is disconnected, because that member may come back with an older
-    /// release.
+    /// Answers `Noted` unless the hello of a member, which may be an observer, has named a release
+    /// that cannot verify Argon2id hashes (M9).
     pub(crate) fn answer_all_read_argon2(&self) -> WebAnswer {
-        let config = self.driver.committed().config;
-        let connections = self.driver.connections();
-
-        for peer in config.members.all().map(|it| &it.id).filter(|it| *it != self.driver.name()) {
-            // A peer counts as connected if its connection to this node is open (`is_calling`).
-            // Each peer announces a feature level. Argon2id support came in the same release as the
-            // level `UPLINK`, so that level implies it.
-            let connection = connections.get(peer).filter(|it| it.is_calling);
-            match connection.and_then(|it| it.peer_info.level) {
-                Some(level) if level >= FeatureLevel::UPLINK => {}
-                Some(_) => return WebAnswer::Unavailable(format!("{peer} runs an older release")),
-                None => return WebAnswer::Unavailable(format!("{peer} is not connected")),
+        for (peer, connection) in self.driver.connections() {
+            // Argon2id came in the same release as the feature level `UPLINK`.
+            if connection.peer_info.level.is_some_and(|level| level < FeatureLevel::UPLINK) {
+                return WebAnswer::Unavailable(format!("{peer} runs an older release"));
             }
         }
-
         WebAnswer::Noted
     }
 

@@ -52,7 +52,7 @@ fn argon2id_matches_the_reference_vector_and_needs_support_from_all_voters() {
     let old = document("REDACTED-1");
     let new = document(VECTOR);
     let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
-    voter_support::check(Some(FeatureLevel::WARNINGS), &old, &new).unwrap_err();
+    voter_support::check(FeatureLevel::WARNINGS, &old, &new).unwrap_err();
 }
 
 #[test]

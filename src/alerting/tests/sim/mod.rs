@@ -127,7 +127,6 @@ fn random_faults_detect_each_disabled_self_monitoring_rule() {
         MonitorRule::CleanStop,
         MonitorRule::Standby,
         MonitorRule::UpgradeFirst,
-        MonitorRule::UpgradeIsRecorded,
         MonitorRule::NoQuorum,
         MonitorRule::OncePerSide,
         MonitorRule::QuorumMemory,

@@ -125,7 +125,7 @@ impl Run {
             world.elect(node);
         }
         // In this simulation, all voters run the current release.
-        world.learn_releases(Some(true));
+        world.learn_releases(true);
 
         for index in 0..world.targets.len() {
             let check = world.check(index);

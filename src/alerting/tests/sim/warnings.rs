@@ -14,7 +14,7 @@ use quorate_protocol::types::Rng;
 
 use super::faults::{may_lead, repair_nodes};
 use super::world::{self, World, check_name, contact_name, index_of, node_name};
-use crate::cluster::roster::{ClusterSample, Roster};
+use crate::cluster::roster::{ClusterSample, Roster, UnsupportedFeatures};
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
 
 /// The number of seconds within which an undisturbed cluster must reach the correct verdict.
@@ -114,16 +114,18 @@ pub(super) fn run_seed(seed: u64) -> [usize; 5] {
 
 impl World {
     /// Tells the master whether all voters run a current release, meaning one that supports
-    /// warnings and the record's `beat_bound` field. If `is_current` is `None`, the master is told
-    /// that the releases are unknown.
-    pub(crate) fn learn_releases(&mut self, is_current: Option<bool>) {
+    /// warnings and the record's `beat_bound` field.
+    pub(crate) fn learn_releases(&mut self, is_current: bool) {
         let Some(node) = self.master.as_ref().map(|master| master.node) else { return };
 
         let mut roster = Roster::new(node_name(node));
         roster.observe(
             ClusterSample {
-                knows_warnings: is_current,
-                knows_beat_bounds: is_current,
+                unsupported: UnsupportedFeatures {
+                    cluster_incidents: false,
+                    warnings: !is_current,
+                    beat_bounds: !is_current,
+                },
                 ..Default::default()
             },
             self.now(node).local,
@@ -259,7 +261,7 @@ impl Run {
             world.elect(node);
         }
 
-        world.learn_releases(Some(world.second >= self.upgrade));
+        world.learn_releases(world.second >= self.upgrade);
         world.run_for(1);
 
         self.update_histories();

@@ -4,6 +4,7 @@
 //! stops, and network partitions. Each part of a partitioned network is called a side. A side
 //! without a master sends its own alert about the lost quorum.
 
+use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use std::time::Duration;
 pub(crate) use super::world::node_name;
 use super::world::{self, World};
 use crate::cluster::findings::{FindingSample, FindingsSample};
-use crate::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use crate::cluster::roster::{ClusterSample, Roster, UnsupportedFeatures, VoterLink, VoterSample};
 use crate::command::MonitorCommand;
 use crate::config::{MonitorConfig, WatchPolicy};
 use crate::message::{ContactMessage, SendFailure};
@@ -36,9 +37,8 @@ pub(crate) struct Watcher {
     pub(crate) is_holder: bool,
     /// The problems found on this node. All nodes on the same side can see them.
     pub(crate) findings: Vec<FindingSample>,
-    /// A bit mask in which bit `n` is set if this daemon has learned, since its start, which
-    /// release of quorate node `n` runs.
-    known_releases: u8,
+    /// The nodes whose last hello to this daemon, since its start, named an old release.
+    pub(crate) old_nodes: BTreeSet<usize>,
     pub(crate) roster: Roster,
     /// Decides when this node sends its own alert about a lost quorum.
     quorum: QuorumWatch,
@@ -132,7 +132,7 @@ impl WatchedWorld {
     pub(crate) fn start(&mut self, node: usize) {
         self.world.restart(node);
         let watcher = &mut self.watchers[node];
-        watcher.known_releases = 0;
+        watcher.old_nodes.clear();
         watcher.roster = Roster::new(node_name(node));
         watcher.quorum = QuorumWatch::restore(watcher.disk.clone());
     }
@@ -203,7 +203,13 @@ impl WatchedWorld {
     fn observe(&mut self, node: usize) {
         let side = self.side_of(node);
         let nodes = 0..self.watchers.len();
-        side.iter().for_each(|other| self.watchers[node].known_releases |= 1 << other);
+        for &other in &side {
+            if self.watchers[other].is_outdated {
+                self.watchers[node].old_nodes.insert(other);
+            } else {
+                self.watchers[node].old_nodes.remove(&other);
+            }
+        }
 
         let voter = |other: usize| VoterSample {
             name: node_name(other),
@@ -221,20 +227,16 @@ impl WatchedWorld {
         let master = self.master_node().filter(|master| side.contains(master)).map(node_name);
         let record = if master.is_some() { Some(Arc::clone(&self.committed)) } else { None };
 
-        // The node can tell whether all voters are upgraded only after it has learned the release
-        // of each one.
-        let knows_all_releases =
-            self.watchers[node].known_releases.count_ones() as usize == nodes.len();
-        let is_upgraded =
-            knows_all_releases.then(|| self.watchers.iter().all(|it| !it.is_outdated));
-
+        let knows_old_node = !self.watchers[node].old_nodes.is_empty();
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             lease_holder: master.clone(),
             master: if self.has_caretaker { None } else { master },
-            is_upgraded,
-            knows_warnings: is_upgraded,
-            knows_beat_bounds: is_upgraded,
+            unsupported: UnsupportedFeatures {
+                cluster_incidents: knows_old_node,
+                warnings: knows_old_node,
+                beat_bounds: knows_old_node,
+            },
             is_removed: self.watchers[node].is_removed,
             small: Vec::new(),
             holders: (0..self.watchers.len())

@@ -82,9 +82,10 @@ struct Run {
     world: WatchedWorld,
     /// The second in which the last fault was injected or repaired.
     changed: u64,
-    /// Whether the cluster has enabled self-monitoring. This becomes true once a master has seen
-    /// that all voters are upgraded, and has had time to commit this fact.
+    /// Whether the cluster has to monitor itself, because the latest master knew of no old voter.
     is_active: bool,
+    /// For each node, whether its copy of the record has to say that the cluster monitors itself.
+    knows_of_watching: Vec<bool>,
     /// `last_seen[a][b]` is the last second in which node `a` could reach node `b`.
     last_seen: Vec<Vec<u64>>,
     /// For each node, whether it stopped cleanly while connected to the current master.
@@ -110,6 +111,11 @@ pub(super) fn run_seed(seed: u64) -> [usize; 3] {
     let mut run = Run::new(seed);
     if run.below(5) == 0 {
         run.world.watchers[OUTDATED_NODE].is_outdated = true;
+    }
+    // A voter that is away from the beginning never tells the master which release it runs.
+    if run.below(4) == 0 {
+        let absent = run.below(run.node_count());
+        run.world.crash(absent);
     }
     run.run_without_faults(6);
 
@@ -156,6 +162,7 @@ impl Run {
             world: WatchedWorld::new(config),
             changed: 0,
             is_active: false,
+            knows_of_watching: vec![false; nodes],
             last_seen: vec![vec![0; nodes]; nodes],
             is_rebooting: vec![false; nodes],
             reports_alone: vec![Some(0); nodes],
@@ -271,8 +278,8 @@ impl Run {
 
             if self.is_active {
                 self.check_voters();
-                self.check_sides();
             }
+            self.check_sides();
             self.check_target();
         }
     }
@@ -280,6 +287,10 @@ impl Run {
     /// Records which nodes can reach each other and a master in this second.
     fn update_history(&mut self) {
         let world = &self.world;
+        if let Some(master) = world.master_node() {
+            self.is_active = world.watchers[master].old_nodes.is_empty();
+        }
+
         for node in 0..self.node_count() {
             let side = world.side_of(node);
             side.iter().for_each(|other| self.last_seen[node][*other] = world.second);
@@ -292,9 +303,8 @@ impl Run {
                 let is_settled = self.seconds_since_change() >= COMMITTED_WITHIN;
                 self.reports_alone[node] = if is_settled { Some(0) } else { None };
 
-                let is_upgraded = world.watchers.iter().all(|it| !it.is_outdated);
-                let sees_all_nodes = side.len() == self.node_count();
-                self.is_active |= is_upgraded && sees_all_nodes && is_settled;
+                self.knows_of_watching[node] =
+                    self.is_active && (is_settled || self.knows_of_watching[node]);
             } else if side.len() > 1 {
                 self.reports_alone[node] = None;
             }
@@ -324,8 +334,8 @@ impl Run {
             }
 
             assert!(
-                world.watchers.iter().all(|it| !it.is_outdated),
-                "an incident began before all voters were upgraded"
+                world.watchers[master.node].old_nodes.is_empty(),
+                "an incident began although a voter had said that it is old"
             );
             let is_subject = |node: &usize| incident.subject == Subject::Node(node_name(*node));
             if let Some(node) = (0..self.node_count()).find(is_subject) {
@@ -418,6 +428,7 @@ impl Run {
             // the time needed, plus four more turns.
             let turns = MASTERLESS * (2 * side.len() as u64 + 4);
             if !side.is_empty()
+                && self.knows_of_watching[node]
                 && !has_master
                 && self.seconds_since_change() >= turns + RETRY_WITHIN
             {

@@ -329,7 +329,7 @@ fn new_window_forms_and_check_keys_are_rejected_while_a_voter_cannot_parse_them(
     // release.
     let edit = |check: &str, window: &str| {
         let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
-        check_level(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
+        check_level(FeatureLevel::SERVICES, SHOP, &format!("{SHOP}{lines}"))
     };
     let group = "group: web";
     let short = "weekly: Fri 23:00-01:00";
@@ -370,7 +370,7 @@ fn a_process_or_unit_target_cannot_be_an_option_a_pattern_or_an_arbitrary_file()
 #[test]
 fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
     let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
-    let older = Some(FeatureLevel::RECORDS);
+    let older = FeatureLevel::RECORDS;
 
     for keys in ["process: web", "unit: web"] {
         let refusal = check_level(older, SHOP, &with(keys)).unwrap_err();
@@ -378,7 +378,7 @@ fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
         let expected = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
         assert!(refusal.contains(&expected), "{refusal}");
 
-        check_level(Some(FeatureLevel::CURRENT), SHOP, &with(keys)).unwrap();
+        check_level(FeatureLevel::CURRENT, SHOP, &with(keys)).unwrap();
         // If cluster.yaml already has a `process` or `unit` check, the edit is allowed even with
         // older voters. Only the edit that introduces the first such check is rejected.
         check_level(older, &with("unit: db"), &with(keys)).unwrap();
@@ -414,7 +414,7 @@ fn the_public_page_accepts_only_an_embedded_logo_an_http_link_and_a_short_text()
 #[test]
 fn check_features_that_an_older_voter_would_misread_are_rejected() {
     let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
-    let older = Some(FeatureLevel::SERVICES);
+    let older = FeatureLevel::SERVICES;
 
     for keys in [
         "udp: 'a:1', send: a",
@@ -429,7 +429,7 @@ fn check_features_that_an_older_voter_would_misread_are_rejected() {
         "beat: 1h, max_run: 5m",
     ] {
         check_level(older, &with("unit: db"), &with(keys)).expect_err(keys);
-        check_level(Some(FeatureLevel::WARNINGS), SHOP, &with(keys)).unwrap();
+        check_level(FeatureLevel::WARNINGS, SHOP, &with(keys)).unwrap();
     }
 
     for keys in ["http: 'http://a', expect: {json: {/a: 1}}", "beat: 1h, grace: 1m", "unit: db"] {
@@ -509,12 +509,12 @@ fn all_checks_depend_on_the_uplink_except_its_own_dependencies_and_local_targets
     for name in ["job", "nett", "[net, site]"] {
         assert!(cluster::parse(&with(name), "").is_err(), "{name}");
     }
-    check_level(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
+    check_level(FeatureLevel::WARNINGS, SHOP, &with("net")).unwrap_err();
 }
 
 #[test]
 fn every_kind_of_check_accepts_the_warning_key_once_all_voters_support_it() {
-    let older = Some(FeatureLevel::WARNINGS);
+    let older = FeatureLevel::WARNINGS;
     let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
     // Voters with an older release support the key `warning` only on a `command` check.
     check_level(older, SHOP, &with("command: [/bin/true]")).unwrap();
@@ -524,13 +524,13 @@ fn every_kind_of_check_accepts_the_warning_key_once_all_voters_support_it() {
     for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
         cluster::parse(&text, "").unwrap();
         check_level(older, SHOP, &text).expect_err(&text);
-        check_level(Some(FeatureLevel::CURRENT), SHOP, &text).unwrap();
+        check_level(FeatureLevel::CURRENT, SHOP, &text).unwrap();
     }
 }
 
 /// Returns an error if the edit of cluster.yaml from `old` to `new` needs a feature that the voters
 /// lack. `level` is the feature level that the voters support.
-fn check_level(level: Option<FeatureLevel>, old: &str, new: &str) -> Result<(), String> {
+fn check_level(level: FeatureLevel, old: &str, new: &str) -> Result<(), String> {
     let old = ClusterDocument::committed(old).unwrap();
     let new = ClusterDocument::committed(new).unwrap();
     voter_support::check(level, &old, &new)

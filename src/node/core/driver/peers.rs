@@ -27,26 +27,11 @@ impl Driver {
         network.locate(peer, place).inspect(|()| self.notify(Notice::Addresses))
     }
 
-    /// Returns the lowest feature level (the set of features that a release supports) among all
-    /// voters. Each voter states its level when it connects.
-    ///
-    /// Returns `None` if some voter has not connected since this daemon started, for example
-    /// because it is down. If a feature must work even then, check the level once while it is
-    /// known, and store the result in a replicated record.
-    pub fn voters_level(&self) -> Option<FeatureLevel> {
-        let config = self.committed().config;
-        let connections = self.connections();
-
-        let mut lowest = FeatureLevel::CURRENT;
-        for voter in config.members.voters().filter(|voter| voter.id != *self.name()) {
-            let level = connections.get(&voter.id)?.peer_info.level?;
-            lowest = lowest.min(level);
-        }
-        Some(lowest)
-    }
-
     /// Returns the lowest feature level (the set of features that a release supports) among the
     /// voters that have connected since this daemon started.
+    ///
+    /// A voter is old only if its hello has said so (M9). Any other voter may be down, and waiting
+    /// for it would disable features for as long, even the alert that reports its failure.
     pub fn lowest_known_level(&self) -> FeatureLevel {
         let config = self.committed().config;
         let connections = self.connections();
@@ -58,11 +43,8 @@ impl Driver {
 
     /// Returns whether the voters run releases that preserve the records attached to cluster.yaml.
     /// An older release would drop those records.
-    ///
-    /// If the release of any voter is unknown, the result is true. That voter may be down, and
-    /// waiting for it would block every record, even one that reports its failure.
     pub(crate) fn voters_keep_records(&self) -> bool {
-        self.voters_level().is_none_or(|level| level >= FeatureLevel::RECORDS)
+        self.lowest_known_level() >= FeatureLevel::RECORDS
     }
 
     /// Returns the peers whose latest hello says that they run the small build, which has no

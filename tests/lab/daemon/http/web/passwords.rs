@@ -34,14 +34,25 @@ fn upgrade_at(node: &Node) {
 }
 
 #[test]
-fn a_hash_is_upgraded_once_all_nodes_support_argon2id_and_sessions_are_unaffected() {
+fn a_member_that_is_away_does_not_weaken_a_new_hash() {
     let mut cluster = started(3, |_| String::new());
     cluster.make_master("alpha");
-
-    // A password hash is upgraded only while all members are connected. Stop charlie to postpone
-    // the upgrade, but first make it an observer, so that the quorum does not need it.
-    cluster.nodes[0].ask(&["node", "demote", "charlie"]).printed();
     cluster.stop("charlie");
+
+    Browser::at(&cluster.nodes[0]).set_up(token_in(&enable(&cluster))).ok();
+    eventually("the node has an Argon2id hash", || stores(&cluster.nodes[0], "$argon2id$"));
+    assert_eq!(stores(&cluster.nodes[0], "pbkdf2"), None);
+}
+
+/// Release 0.9.0 cannot verify an Argon2id password hash. The cluster must therefore keep the
+/// PBKDF2 hash as long as any node runs that release.
+#[test]
+fn a_hash_is_upgraded_once_no_node_runs_release_0_9_0_and_sessions_are_unaffected() {
+    let Some(older) = previous_release::program("0.9.0") else { return };
+    let mut cluster =
+        ClusterBuilder::of(3).found_after(|nodes| nodes[2].program.clone_from(&older));
+    cluster.start();
+    cluster.await_settled();
 
     // Create three sessions of the operator `admin` while the password hash is still PBKDF2:
     //
@@ -51,18 +62,24 @@ fn a_hash_is_upgraded_once_all_nodes_support_argon2id_and_sessions_are_unaffecte
     let mut revoked = Browser::at(&cluster.nodes[0]);
     revoked.set_up(token_in(&enable(&cluster))).ok();
     let phone = colleague(&cluster, "admin", "admin");
-    await_postponed_upgrade(&cluster.nodes[0]);
+
+    // The upgrade is postponed with the old release as master, and as a follower.
+    for (master, sign_in_index) in [("charlie", 0), ("alpha", 1)] {
+        cluster.make_master(master);
+        await_postponed_upgrade(&cluster.nodes[sign_in_index]);
+    }
+
+    let mut at_charlie = phone.moved_to(&cluster.nodes[2]);
+    at_charlie.until(200);
+    at_charlie.log_in("admin", PASSWORD).ok();
 
     let mut signed_out = Browser::at(&cluster.nodes[0]);
     signed_out.log_in("admin", PASSWORD).ok();
     signed_out.clone().post("/api/logout", &json!({})).ok();
 
-    // Signing in at alpha must work even while bravo, the only other voter, is down. Then start
-    // bravo and charlie again, because the password hash is upgraded only while all members are
-    // connected.
-    cluster.crash("bravo");
-    Browser::at(&cluster.nodes[0]).log_in("admin", PASSWORD).ok();
-    cluster.nodes[1..].iter_mut().for_each(Node::start);
+    cluster.stop("charlie");
+    cluster.nodes[2].program = cluster.nodes[0].program.clone();
+    cluster.nodes[2].start();
     upgrade_at(&cluster.nodes[0]);
 
     // The upgrade of the password hash to Argon2id does not affect sessions. The session `phone`
@@ -87,38 +104,6 @@ fn a_hash_is_upgraded_once_all_nodes_support_argon2id_and_sessions_are_unaffecte
         401,
         "a password reset should still end the session"
     );
-}
-
-/// Release 0.9.0 cannot verify an Argon2id password hash. The cluster must therefore keep the
-/// PBKDF2 hash as long as any node runs that release.
-#[test]
-fn a_password_works_on_release_0_9_0_and_its_session_outlasts_the_upgrade() {
-    let Some(older) = previous_release::program("0.9.0") else { return };
-    let mut cluster =
-        ClusterBuilder::of(3).found_after(|nodes| nodes[2].program.clone_from(&older));
-    cluster.start();
-    cluster.await_settled();
-
-    let mut first = Browser::at(&cluster.nodes[0]);
-    first.set_up(token_in(&enable(&cluster))).ok();
-
-    // charlie runs the old release, so the upgrade of the password hash is postponed. Test that
-    // with charlie as master and as a follower.
-    for (master, sign_in_index) in [("charlie", 0), ("alpha", 1)] {
-        cluster.make_master(master);
-        await_postponed_upgrade(&cluster.nodes[sign_in_index]);
-    }
-
-    let mut phone = first.moved_to(&cluster.nodes[2]);
-    phone.until(200);
-    phone.log_in("admin", PASSWORD).ok();
-
-    // Upgrade charlie to this build.
-    cluster.stop("charlie");
-    cluster.nodes[2].program = cluster.nodes[0].program.clone();
-    cluster.nodes[2].start();
-    upgrade_at(&cluster.nodes[1]);
-    phone.moved_to(&cluster.nodes[1]).get("/api/session").ok();
 }
 
 #[test]
