@@ -452,7 +452,7 @@ impl AwaitedService {
 
     /// Returns whether the service has failed: it has crashed, or its final result is an outage.
     fn has_failed(&self) -> bool {
-        let has_outage = self.report.as_ref().is_some_and(|it| it.outage().is_some());
+        let has_outage = self.report.as_ref().is_some_and(|it| it.why_not_running().is_some());
         self.has_crashed() || (self.is_decided && has_outage)
     }
 

@@ -168,7 +168,9 @@ impl FindingTimes {
         self.failures.retain(|name, _| services.iter().any(|service| service.name == *name));
 
         for service in services {
-            if let OutageCause::Failure { master } = &service.cause {
+            if let OutageCause::Failure { master } | OutageCause::SlowFailure { master, .. } =
+                &service.cause
+            {
                 self.failures.entry(service.name.clone()).or_default().insert(master.clone(), now);
             }
         }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_protocol::runner::short_runs::LONG_RUN;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
@@ -40,7 +41,8 @@ pub struct ServiceSample {
 
 impl ServiceSample {
     fn has_failed(&self) -> bool {
-        matches!(self.cause, OutageCause::Failure { .. } | OutageCause::ProgramFailure { .. })
+        use OutageCause::{Failure, ProgramFailure, SlowFailure};
+        matches!(self.cause, Failure { .. } | SlowFailure { .. } | ProgramFailure { .. })
     }
 }
 
@@ -49,6 +51,8 @@ impl ServiceSample {
 pub enum OutageCause {
     /// The service has failed on the master.
     Failure { master: Name },
+    /// The service keeps failing some time after each start, and `master` is trying it (R305).
+    SlowFailure { master: Name, advice: String },
     /// A program of `quorate run --restart` keeps failing.
     ProgramFailure { advice: String },
     /// No node acts as master.
@@ -125,6 +129,13 @@ impl TrackedService {
 
         let mut since = if self.is_same_period(&next) { self.since } else { now };
 
+        // Slow failures end with a run of a minute, which has begun before this sample (R305).
+        if matches!(self.sample.cause, OutageCause::SlowFailure { .. })
+            && next.condition == ServiceCondition::Running
+        {
+            since = now.before(LONG_RUN);
+        }
+
         // A service in a crash loop fails again before it has run steadily. Count its outage from
         // the first of these failures (R278). Planned downtimes, such as two moves between nodes in
         // a row, are not joined in this way.
@@ -155,6 +166,7 @@ impl TrackedService {
                 // meanwhile have the cause `Other`, but are only an after-effect of the failure.
                 OutageCause::Other | OutageCause::SlowHandover { .. } => self.sample.has_failed(),
                 OutageCause::Failure { .. }
+                | OutageCause::SlowFailure { .. }
                 | OutageCause::ProgramFailure { .. }
                 | OutageCause::MissingDefinition => false,
             },
@@ -346,12 +358,16 @@ fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
 
     let name = &service.name;
     let node = &roster.node;
-    let repair = if service.cause != OutageCause::MissingDefinition {
-        format!("run quorate service test {name} on {node}")
-    } else if service.is_from_command_line {
-        format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
-    } else {
-        format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
+    let repair = match &service.cause {
+        OutageCause::SlowFailure { advice, .. } => advice.clone(),
+        OutageCause::MissingDefinition if service.is_from_command_line => {
+            format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
+        }
+        OutageCause::MissingDefinition => {
+            format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
+        }
+        _ if service.is_from_command_line => format!("read the daemon's log on {node}"),
+        _ => format!("run quorate service test {name} on {node}"),
     };
     match &roster.next_step {
         Some(next) => format!("{next}. Meanwhile, {repair}"),

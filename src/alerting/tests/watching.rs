@@ -603,6 +603,32 @@ fn fail_web_on(world: &mut WatchedWorld, master: usize) {
     observe_service(world, &ServiceSample { cause, ..web_sample(condition) });
 }
 
+/// R305
+#[test]
+fn slow_failures_are_one_alert_that_covers_the_nodes_and_ends_with_the_run_of_a_minute() {
+    let mut world = settled(config(3, 0));
+    world.watchers[2].findings = finding(Subject::Finding("start-failed of web".into()));
+    world.watchers[2].findings[0].is_failed_run = true;
+
+    let master = node_name(world.master_node().unwrap());
+    let cause = OutageCause::SlowFailure { master, advice: "read its log".into() };
+    let condition = ServiceCondition::Down("it keeps failing".into());
+    let failing = ServiceSample { cause, ..web_sample(condition) };
+    observe_service(&mut world, &failing);
+    assert_eq!(world.notices_during(120), ["service web down"]);
+
+    // The last start, and the end of its first minute.
+    observe_service(&mut world, &failing);
+    let started = world.now(0).wall;
+    assert_eq!(world.notices_during(60), NOTHING);
+    observe_web(&mut world, &ServiceCondition::Running);
+    assert_eq!(world.notices_during(10), ["service web up"]);
+    assert_eq!(world.received_notices[1].incident.ended, Some(started));
+
+    world.watchers[2].findings.clear();
+    assert_eq!(world.notices_during(60), NOTHING);
+}
+
 /// Returns a cluster in which an outage of the service `web` has just ended. During the outage, the
 /// service failed on node 2. If `has_failed_on_master` is set, it had first failed on the current
 /// master too.

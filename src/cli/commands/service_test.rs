@@ -200,7 +200,7 @@ fn add_state(
 
     // Warn if the service is not running. Skip the warning for an outage, which the code below
     // reports as an error.
-    if !matches!(report.state, ServiceState::Running) && report.outage().is_none() {
+    if !matches!(report.state, ServiceState::Running) && report.why_not_running().is_none() {
         let state = report.state.word();
         results.push(TrialResult::Warning(format!("{name} is {state} on {place}")));
     }
@@ -218,7 +218,7 @@ fn add_state(
 /// run it. Each cause is listed only once.
 fn failures(status: &StatusReport, name: &str) -> Vec<String> {
     let mut found = Vec::new();
-    if let Some(why) = find(status, name).and_then(|service| service.outage()) {
+    if let Some(why) = find(status, name).and_then(|service| service.why_not_running()) {
         found.push(format!("{name} is down: {why}"));
     }
 

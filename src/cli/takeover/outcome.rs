@@ -77,7 +77,7 @@ impl Takeover {
             });
         }
         if awaited.is_decided {
-            return report.outage();
+            return report.why_not_running();
         }
 
         // The service has neither come up nor failed yet. That counts as a failure only if another

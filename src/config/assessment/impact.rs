@@ -104,6 +104,7 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
             Availability::Maintenance
         }
         ServiceState::Failed | ServiceState::Idle => Availability::Down,
+        _ if service.keeps_failing.is_some() => Availability::Down,
         ServiceState::Running if !is_unreliable => Availability::Running(node),
         ServiceState::Starting | ServiceState::Backup if !is_unreliable => {
             Availability::Starting(node)

@@ -46,7 +46,8 @@ pub use causes::Causes;
 pub use impact::Impact;
 pub use programs::GAVE_UP;
 pub use services::{
-    advice_for_wait, awaits_pull, blocks_takeover, is_about_obstacle, is_about_probe,
+    advice_for_failure, advice_for_wait, awaits_pull, blocks_takeover, is_about_obstacle,
+    is_about_probe,
 };
 pub use voters::disk;
 

@@ -222,7 +222,7 @@ impl Assessment<'_> {
             if let Some(mut finding) = self.unavailability(service, place) {
                 // The handover explains a long wait, but must not turn it into a notice (R298).
                 let has_waited_too_long =
-                    !service.waits_for.is_empty() && service.outage().is_some();
+                    !service.waits_for.is_empty() && service.why_not_running().is_some();
                 if finding.needs_action() && !has_waited_too_long {
                     finding = finding.because(self.cause_of_outage(name, place));
                 }
@@ -244,7 +244,8 @@ impl Assessment<'_> {
         let name = &service.name;
         // There is no problem if the service is running or `pending`. A pending service was added
         // on a follower. No master has received its file yet, so it is not expected to run.
-        if service.state == ServiceState::Running || service.pending {
+        let is_running = service.state == ServiceState::Running && service.outage().is_none();
+        if is_running || service.pending {
             return None;
         }
 
@@ -270,12 +271,15 @@ impl Assessment<'_> {
         };
 
         if self.status.has_maintenance() && service.node.is_some() {
-            let advice = "quorate maintenance off starts it again";
+            let advice = match service.why_not_running() {
+                Some(_) => "quorate maintenance off starts it again".to_owned(),
+                None => advice_for_failure(service, place),
+            };
             return Some(Finding::expected(Code::ServiceDown, why, advice));
         }
 
         let advice = advice_for_wait(service, &self.status.services)
-            .unwrap_or_else(|| format!("run quorate service test {name} on {place}"));
+            .unwrap_or_else(|| advice_for_failure(service, place));
         Some(Finding::outage(Code::ServiceDown, why, advice).with_failure(service.failure()))
     }
 
@@ -299,6 +303,9 @@ struct ServiceOnNode<'a> {
 
 impl ServiceOnNode<'_> {
     fn cannot_run(self, why: &str) -> Finding {
+        if self.node.has_failed_run {
+            return self.not_ready(RUN, why, &advice_for_failure(self.service, &self.node.node));
+        }
         self.not_ready(RUN, why, &self.command("test"))
     }
 
@@ -435,6 +442,18 @@ impl ServiceOnNode<'_> {
     /// Returns the advice to run `quorate service VERB` for this service on this node.
     fn command(self, verb: &str) -> String {
         format!("run quorate service {verb} {} on {}", self.service.name, self.node.node)
+    }
+}
+
+/// Returns where to find out why `service` fails on `node`. `quorate service test` cannot show the
+/// output of `serve -- CMD`, and finds nothing wrong between two slow failures.
+pub fn advice_for_failure(service: &ServiceReport, node: &str) -> String {
+    if service.is_from_command_line() {
+        format!("read the daemon's log on {node}")
+    } else if service.keeps_failing.is_some() {
+        format!("read the log of {} on {node}", service.name)
+    } else {
+        format!("run quorate service test {} on {node}", service.name)
     }
 }
 

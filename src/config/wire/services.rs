@@ -25,6 +25,7 @@ pub use quorate_protocol::runner::messages::{
     RunnerReport, RunnerUndo, ServiceState, Situation,
 };
 pub use quorate_protocol::runner::short_runs::Endurance;
+use quorate_protocol::runner::slow_failures::FailureChain;
 
 /// The maximum number of IP addresses that the replicated record stores for one service file on
 /// one node.
@@ -224,6 +225,10 @@ pub struct ServiceRecord {
     /// the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<PositionSource>,
+    /// The services that have failed slowly, and have not worked for a minute since (R305). A master
+    /// of release 1.2 drops this field.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing: BTreeMap<String, FailureChain>,
 }
 
 /// The service whose `position` command measures how up to date a node's data is. The lag limits in
@@ -317,6 +322,10 @@ pub struct ServiceReport {
     pub addresses: Vec<String>,
     /// Why the service has failed, or why it runs nowhere.
     pub reason: Option<String>,
+    /// Why the service is down whatever its state, if it keeps failing some time after each start.
+    /// That ends when it has worked for a minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeps_failing: Option<String>,
     /// If this service has stopped in a handover, the services that are still stopping. The state
     /// is `stopping` for the first 90 s of that wait, and then `idle`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -456,7 +465,13 @@ impl ServiceReport {
 
     /// Returns the name of the service's state, as shown to users.
     pub fn state_word(&self) -> &'static str {
-        if self.waits_for.is_empty() { self.state.word() } else { "waiting" }
+        if !self.waits_for.is_empty() {
+            return "waiting";
+        }
+        if self.keeps_failing.is_some() && self.state == ServiceState::Running {
+            return "failing";
+        }
+        self.state.word()
     }
 
     /// Returns a failure that a node has had with the wanted version of the service file, which is
@@ -497,6 +512,12 @@ impl ServiceReport {
 
     /// Returns a description of the outage, if the service should be available but is not.
     pub fn outage(&self) -> Option<String> {
+        self.why_not_running().or_else(|| self.keeps_failing.clone())
+    }
+
+    /// Returns why the service is neither running nor starting or stopping, although it should be
+    /// available. Unlike `outage`, this judges only the present attempt.
+    pub fn why_not_running(&self) -> Option<String> {
         // A pending service was added on a follower and has not reached a master yet, so it is not
         // expected to run.
         if self.pending {

@@ -24,7 +24,8 @@ use quorate_alerting::cluster::services::{
 };
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
-    Causes, GAVE_UP, SelfReports, advice_for_wait, awaits_pull, is_about_obstacle, is_about_probe,
+    Causes, GAVE_UP, SelfReports, advice_for_failure, advice_for_wait, awaits_pull,
+    is_about_obstacle, is_about_probe,
 };
 use quorate_config::settings::duration;
 use quorate_config::settings::main_service::ROLLOUT_WITHIN;
@@ -46,6 +47,8 @@ const PULL_WITHIN: Duration = Duration::from_secs(600);
 /// is removed once the service has run for 60 s without a failure. If it is still there after 90 s,
 /// the service has failed again in the meantime.
 const TRIAL_WITHIN: Duration = Duration::from_secs(90);
+/// How long after a slow failure its outage has an incident.
+const OUTAGE_OPENS_WITHIN: Duration = Duration::from_secs(20);
 
 /// The length limit for the advice in an alert. It is twice `REASON_BYTES_MAX`, because advice may
 /// contain a command, which is useless if truncated.
@@ -230,7 +233,19 @@ fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
     if awaits_rollout(status, finding) {
         return ROLLOUT_WITHIN;
     }
-    if is_on_trial(status, finding) { TRIAL_WITHIN } else { Duration::ZERO }
+    if is_on_trial(status, finding) {
+        return TRIAL_WITHIN;
+    }
+
+    // If the service fails slowly on the next master too, the alert about that outage covers the
+    // former master (R305). A trial is longer than the failed run, unless that took a minute.
+    let trial_ms = service_on_node(status, finding).and_then(|it| it.trial_ms);
+    match trial_ms {
+        Some(trial_ms) if finding.is(Code::StartFailed) => {
+            Duration::from_millis(trial_ms) + OUTAGE_OPENS_WITHIN
+        }
+        Some(_) | None => Duration::ZERO,
+    }
 }
 
 /// Returns whether `finding` is a failure of a command line, on a node that a rolling update may be
@@ -367,7 +382,9 @@ pub fn service_sample(
     // An idle service normally has a `reason` that says why it is not running. Without one, it is
     // merely waiting for a new master to start it. That is not reported as an outage, because the
     // alert could not name any cause.
-    let awaits_start = service.state == ServiceState::Idle && service.reason.is_none();
+    let awaits_start = service.state == ServiceState::Idle
+        && service.reason.is_none()
+        && service.keeps_failing.is_none();
 
     // The order of the arms matters. A service is not reported as down if it was stopped
     // deliberately, is under maintenance, or has yet to be started.
@@ -400,6 +417,10 @@ fn outage_cause(service: &ServiceReport, all: &[ServiceReport]) -> OutageCause {
     let is_missing = service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing));
 
     match &service.node {
+        Some(master) if service.keeps_failing.is_some() => OutageCause::SlowFailure {
+            master: master.as_str().into(),
+            advice: advice_for_failure(service, master),
+        },
         Some(master) if service.state == ServiceState::Failed => {
             OutageCause::Failure { master: master.as_str().into() }
         }

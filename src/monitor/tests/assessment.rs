@@ -126,6 +126,7 @@ impl Scene {
             since: None,
             addresses: Vec::new(),
             reason: None,
+            keeps_failing: None,
             waits_for: Vec::new(),
             wanted: Some("1".into()),
             removed: false,

@@ -258,7 +258,7 @@ impl Measured<'_> {
 
         let help = "Whether the service is running on the master.";
         self.write_service_gauge(text, "quorate_service_up", help, |service| {
-            usize::from(service.state == ServiceState::Running)
+            usize::from(service.state == ServiceState::Running && service.keeps_failing.is_none())
         });
 
         let help = "Whether an operator has stopped it.";

@@ -80,7 +80,7 @@ pub(super) fn run(services: &Services) {
 
         let own = bounded(services.own_services());
         let members = &committed.config.members;
-        let expected = merged(recorded.clone(), name.as_str(), &own, members);
+        let expected = merged(recorded.clone(), name.as_str(), &own, &committed.config);
         let stopped = services.stopped_or_removed(&committed);
         let comparison = Comparison { own: &own, recorded, expected: &expected, stopped: &stopped };
 
@@ -311,7 +311,7 @@ pub(super) fn record(
 
     driver.update_record(SERVICE_RECORD, |old: Option<ServiceRecord>| {
         let old = old.unwrap_or_default();
-        let new = merged(old.clone(), node, &theirs, &config.members);
+        let new = merged(old.clone(), node, &theirs, &config);
         if new == old { None } else { Some(new) }
     })
 }
@@ -345,7 +345,8 @@ fn bounded(mut node: NodeServices) -> NodeServices {
             &mut service.probe_limit,
             &mut service.refusal,
         ];
-        for text in texts.into_iter().flatten().chain(&mut service.addresses) {
+        let slow_failure = service.slow_failures.as_mut().map(|it| &mut it.reason);
+        for text in texts.into_iter().flatten().chain(slow_failure).chain(&mut service.addresses) {
             *text = one_line(text, TEXT_BYTES_MAX);
         }
 

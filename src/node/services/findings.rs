@@ -147,7 +147,7 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
     let detail = format!(": {}", failure.detail());
     if service.is_failure_shared {
         let advice = format!(
-            "{name} then failed on the master too, and works again; if you repaired it only there, \
+            "{name} failed on the master too, and works again; if you repaired it only there, \
              repair {node} too"
         );
         let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
@@ -155,11 +155,14 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
     }
 
     let advice = if is_command_line(service.digest.as_ref()) {
-        format!("repair what the daemon's log on {node} shows, then restart that daemon")
+        format!(
+            "repair what the daemon's log on {node} shows (nothing, if a dependency was away), then \
+             restart that daemon"
+        )
     } else {
         format!(
-            "repair what quorate service test {name} on {node} shows, then run quorate transfer \
-             {node}"
+            "repair what quorate service test {name} on {node} shows (nothing, if a dependency was \
+             away), then run quorate transfer {node}"
         )
     };
     Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))

@@ -542,8 +542,7 @@ impl Services {
     /// `own`.
     fn record_with(&self, own: &NodeServices, committed: &Document) -> ServiceRecord {
         let node = self.driver.name().as_str();
-        let members = &committed.config.members;
-        order::merged(self.record_in(committed), node, own, members)
+        order::merged(self.record_in(committed), node, own, &committed.config)
     }
 
     /// Returns the addresses that `node` has reported for the service `main`, if it has that service.

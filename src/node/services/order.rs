@@ -49,7 +49,8 @@ use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::services::{
     LocalService, NodeServices, PositionSource, ServiceRecord, WantedService, is_command_line,
 };
-use quorate_protocol::membership::{Member, MemberRole, Membership};
+use quorate_protocol::membership::{ClusterConfig, Member, MemberRole, Membership};
+use quorate_protocol::runner::slow_failures::chain_after_report;
 
 /// How many former definitions of a service are remembered. Definitions that a voter still has are
 /// remembered beyond this limit.
@@ -62,16 +63,22 @@ pub fn merged(
     mut record: ServiceRecord,
     node: &str,
     new: &NodeServices,
-    members: &Membership,
+    config: &ClusterConfig,
 ) -> ServiceRecord {
+    let members = &config.members;
+
     // Replace the node's entry, and drop the entries of nodes that have left the cluster.
     let old = record.nodes.remove(node).unwrap_or_default();
-    let entry = NodeServices {
+    let mut entry = NodeServices {
         term: new.term,
         services: new.services.clone(),
         is_fenced: new.is_fenced,
         ..NodeServices::default()
     };
+    for service in entry.services.values_mut() {
+        // Storing this flag would cause a commit a minute after every start.
+        service.has_worked_for_a_minute = false;
+    }
     if !new.services.is_empty() {
         record.nodes.insert(node.to_owned(), entry);
     }
@@ -91,7 +98,29 @@ pub fn merged(
     if new.term != 0 {
         note_position(&mut record, new);
     }
+
+    note_slow_failures(&mut record, node, &old, new);
+    if config.is_suspended() {
+        record.failing.clear();
+    }
     record
+}
+
+/// Updates `record.failing` from the previous and the current report of `node` (R305).
+fn note_slow_failures(
+    record: &mut ServiceRecord,
+    node: &str,
+    old: &NodeServices,
+    new: &NodeServices,
+) {
+    let ServiceRecord { nodes, failing, .. } = record;
+    for (name, service) in &new.services {
+        let chain = failing.remove(name);
+        if let Some(chain) = chain_after_report(chain, node, old.services.get(name), service) {
+            failing.insert(name.clone(), chain);
+        }
+    }
+    failing.retain(|name, _| nodes.values().any(|node| node.services.contains_key(name)));
 }
 
 /// Adds to `record.wanted` each service that is not listed there yet, with the version of its file

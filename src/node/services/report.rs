@@ -163,6 +163,7 @@ impl RecordView<'_> {
             since: master.since(state),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
+            keeps_failing: if is_stopped { None } else { self.slow_outage(name) },
             waits_for: waits_for.into_iter().map(str::to_owned).collect(),
             pending: is_new_to_master && (wanted.is_some() || is_undefined),
             wanted,
@@ -170,6 +171,15 @@ impl RecordView<'_> {
             nodes: listed.filter_map(|member| self.node(member, name, master.service)).collect(),
             warnings: if removed { Vec::new() } else { self.warnings(&all) },
         }
+    }
+
+    /// Describes the outage of the service `name`, if it keeps failing slowly (R305).
+    fn slow_outage(&self, name: &str) -> Option<String> {
+        let chain = self.record.failing.get(name).filter(|it| it.is_outage)?;
+        Some(format!(
+            "it keeps failing, and has not worked for a minute; last on {}: {}",
+            chain.node, chain.reason
+        ))
     }
 
     /// Finds the master's entry for the service `name`.

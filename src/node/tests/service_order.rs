@@ -17,9 +17,10 @@
 use quorate_config::settings::main_service::COMMAND_LINE;
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::markers::FILE_UNREAD;
-use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord};
+use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord, ServiceState};
 use quorate_node::services::order::merged;
-use quorate_protocol::membership::Membership;
+use quorate_protocol::membership::{ClusterConfig, Override};
+use quorate_protocol::runner::slow_failures::SlowFailures;
 
 use test_common::documents::{SHOP, parse_config};
 
@@ -27,7 +28,7 @@ use test_common::documents::{SHOP, parse_config};
 /// have, and `master` names the node that is master in the current `term`.
 struct Cluster {
     record: ServiceRecord,
-    members: Membership,
+    config: ClusterConfig,
     master: &'static str,
     term: u64,
 }
@@ -35,9 +36,9 @@ struct Cluster {
 impl Cluster {
     /// Creates a cluster in which every node has the definition `1` of the service `web`.
     fn new() -> Self {
-        let members = members(SHOP);
+        let config = config(SHOP);
         let mut cluster =
-            Self { record: ServiceRecord::default(), members, master: "alpha", term: 1 };
+            Self { record: ServiceRecord::default(), config, master: "alpha", term: 1 };
         for node in ["bravo", "alpha", "charlie"] {
             cluster.reload(node, Some("1"));
         }
@@ -54,7 +55,7 @@ impl Cluster {
     fn replace_charlie(&mut self) {
         // In the sample cluster.yaml, charlie's storage id consists of the digit `c`.
         let storage = format!("storage: \"{}", "c".repeat(32));
-        self.members = members(&SHOP.replace(&storage, &storage.replace('c', "d")));
+        self.config = config(&SHOP.replace(&storage, &storage.replace('c', "d")));
     }
 
     /// Returns the report of `node` after it has reloaded its service files. `digest` identifies
@@ -73,8 +74,8 @@ impl Cluster {
 
     /// Merges a report into the record, and asserts that merging it again changes nothing.
     fn report(&mut self, node: &str, report: &NodeServices) {
-        self.record = merged(self.record.clone(), node, report, &self.members);
-        assert_eq!(merged(self.record.clone(), node, report, &self.members), self.record);
+        self.record = merged(self.record.clone(), node, report, &self.config);
+        assert_eq!(merged(self.record.clone(), node, report, &self.config), self.record);
     }
 
     /// Merges the report that `node` sends when a reload finds the file with `digest`.
@@ -123,8 +124,8 @@ impl Cluster {
     }
 }
 
-fn members(document: &str) -> Membership {
-    parse_config(document).unwrap().members
+fn config(document: &str) -> ClusterConfig {
+    parse_config(document).unwrap()
 }
 
 /// R230
@@ -247,7 +248,7 @@ fn a_service_command_adopts_any_file_of_a_voter_but_not_of_a_witness() {
     cluster.reload("alpha", Some("2"));
     assert_eq!(cluster.wanted(), "1");
 
-    cluster.members = members(&SHOP.replace("- id: charlie", "- id: charlie\n    role: witness"));
+    cluster.config = config(&SHOP.replace("- id: charlie", "- id: charlie\n    role: witness"));
     cluster.choose("charlie", Some("3"));
     assert_eq!(cluster.wanted(), "1");
 }
@@ -458,4 +459,66 @@ fn a_command_line_ends_a_removal_and_the_first_file_after_it_is_compared_again()
     cluster.restart("charlie", Some("1"));
     cluster.restart("bravo", Some("3"));
     assert_eq!((cluster.wanted(), cluster.conflicts()), ("1", vec!["bravo"]));
+}
+
+impl Cluster {
+    /// Merges a report of `node` in which `change` was applied to the service `web`.
+    fn report_web(&mut self, node: &str, change: impl FnOnce(&mut LocalService)) {
+        let mut report = self.reload_report(node, Some("1"));
+        change(report.services.get_mut("web").unwrap());
+        self.report(node, &report);
+    }
+
+    /// Returns a cluster in which `web` has failed slowly on alpha, and then on bravo.
+    fn with_slow_outage() -> Self {
+        let failure = SlowFailures { count: 1, reason: "exit code 1".into() };
+        let mut cluster = Self::new();
+        for node in ["alpha", "bravo"] {
+            assert!(!cluster.is_web_down());
+            cluster.elect(node);
+            cluster.report_web(node, |web| web.slow_failures = Some(failure.clone()));
+        }
+        assert!(cluster.is_web_down());
+        cluster
+    }
+
+    fn is_web_down(&self) -> bool {
+        self.record.failing.get("web").is_some_and(|chain| chain.is_outage)
+    }
+}
+
+/// R305
+#[test]
+fn a_slow_outage_outlasts_restarts_and_ends_with_a_run_of_a_minute() {
+    let mut cluster = Cluster::with_slow_outage();
+    cluster.elect("charlie");
+    for node in ["alpha", "bravo", "charlie"] {
+        cluster.reload(node, Some("1"));
+    }
+    assert!(cluster.is_web_down());
+
+    cluster.report_web("charlie", |web| web.has_worked_for_a_minute = true);
+    assert!(cluster.record.failing.is_empty());
+}
+
+/// R305
+#[test]
+fn a_slow_outage_is_forgotten_when_the_service_is_stopped() {
+    let mut cluster = Cluster::with_slow_outage();
+    cluster.report_web("bravo", |web| web.state = ServiceState::Stopped);
+    assert!(cluster.record.failing.is_empty());
+
+    let mut cluster = Cluster::with_slow_outage();
+    cluster.config.maintenance = Some(Override { stops: true, ..Override::default() });
+    cluster.reload("bravo", Some("1"));
+    assert!(cluster.record.failing.is_empty());
+}
+
+/// R305
+#[test]
+fn the_first_minute_of_a_sound_service_changes_no_record() {
+    let mut cluster = Cluster::new();
+    let before = cluster.record.clone();
+    cluster.report_web("alpha", |web| web.has_worked_for_a_minute = true);
+    assert_eq!(cluster.record, before);
 }

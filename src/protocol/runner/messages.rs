@@ -7,6 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::runner::short_runs::Endurance;
+use crate::runner::slow_failures::SlowFailures;
 
 /// The node's role and the cluster state that the daemon sends to the runner. The lease is sent
 /// separately.
@@ -235,6 +236,13 @@ pub struct LocalService {
     /// `None` if the failure occurred before the service had worked at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial_ms: Option<u64>,
+    /// The service's recent slow failures on this node. A follower lists them for a minute after
+    /// the last one (R305).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slow_failures: Option<SlowFailures>,
+    /// Whether the service has been working on this master for at least a minute.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_worked_for_a_minute: bool,
     /// Whether this master is starting or restarting the service, and the start has not timed out.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_starting: bool,

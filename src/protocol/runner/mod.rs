@@ -27,6 +27,7 @@ mod round;
 mod service;
 mod sequence;
 pub mod short_runs;
+pub mod slow_failures;
 mod rerun;
 mod cleanup;
 mod leftovers;

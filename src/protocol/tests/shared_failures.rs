@@ -87,6 +87,56 @@ fn only_the_nodes_that_failed_before_the_master_are_excused() {
     assert!(!is_excused(&cluster, C));
 }
 
+/// Returns a cluster in which `cache` has failed on `A`, `B`, `C` and again on `A`.
+fn after_a_round_of_failures() -> TestCluster {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [all_healthy(), all_healthy(), all_healthy()]);
+    fail_over(&mut cluster, A, B);
+    fail_over(&mut cluster, B, C);
+    fail_over_by_hand(&mut cluster, C, A);
+    cluster.report_fitness(A, with_services_down(CACHE));
+    cluster.run_for(SECOND);
+    cluster
+}
+
+/// R177
+#[test]
+fn all_nodes_are_excused_if_the_cause_ends_just_before_a_move() {
+    let mut cluster = after_a_round_of_failures();
+    fail_over_by_hand(&mut cluster, A, B);
+    cluster.report_fitness(B, all_healthy());
+
+    cluster.run_for(SECOND * 50);
+    assert!(!is_excused(&cluster, C), "the service has not worked for a minute yet");
+    cluster.run_for(SECOND * 12);
+    assert!(is_excused(&cluster, A) && is_excused(&cluster, C));
+}
+
+/// R177
+#[test]
+fn a_repair_on_one_node_excuses_no_node_that_failed_after_it() {
+    let mut cluster = after_a_round_of_failures();
+    // A trial run clears the failure on `B`, which then takes over.
+    cluster.report_fitness(B, all_healthy());
+    cluster.await_master(B);
+    cluster.report_fitness(A, with_failed_runs(CACHE));
+
+    cluster.run_for(RECOVERY * 2);
+    assert!(!is_excused(&cluster, C));
+}
+
+/// R177
+#[test]
+fn a_recovery_on_a_node_that_has_not_failed_excuses_no_node() {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [all_healthy(), all_healthy(), all_healthy()]);
+    fail_over(&mut cluster, A, B);
+    fail_over(&mut cluster, B, C);
+
+    cluster.run_for(RECOVERY * 2);
+    assert!(!is_excused(&cluster, A) && !is_excused(&cluster, B));
+}
+
 /// R177
 #[test]
 fn a_node_is_excused_although_the_cause_ends_only_after_its_second_turn() {

@@ -138,6 +138,7 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
         remarks.push(reason.clone());
     }
 
+    remarks.extend(service.keeps_failing.clone());
     remarks.extend(obstacles);
     remarks.extend(service.warnings.iter().cloned());
     remarks
@@ -180,6 +181,7 @@ fn affects_service(finding: &Finding, service: &ServiceReport) -> bool {
 /// Returns the colour in which the state of `service` is printed.
 fn tone(service: &ServiceReport) -> Tone {
     match service.state {
+        _ if service.keeps_failing.is_some() => Tone::Bad,
         ServiceState::Running => Tone::Good,
         ServiceState::Failed | ServiceState::Idle => Tone::Bad,
         ServiceState::Starting

@@ -48,6 +48,7 @@ use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::FailedRun;
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
+use crate::runner::slow_failures::{SLOW_RUN, SlowFailures};
 use crate::state::selection::placement::outages::RECOVERED_AFTER;
 
 /// Failures count as consecutive if less than this time passes between them.
@@ -143,11 +144,18 @@ impl ServiceRun {
         }
     }
 
-    /// Sets `failed_run`, which the runner stores on disk (R177).
+    /// Sets `failed_run`, which the runner stores on disk (R177), and counts a slow failure (R305).
     pub(super) fn note_failed_run(&mut self, sequence: &Sequence, why: &str, now: Moment) {
         let worked = self.works_since.take().map(|since| now.held_since(since)).unwrap_or_default();
         let worked_ms = as_ms(worked);
         let reason = one_line(why, REASON_BYTES_MAX);
+        if worked >= SLOW_RUN {
+            let earlier = self.slow_failures.take().map_or(0, |(failures, _)| failures.count);
+            let failures =
+                SlowFailures { count: earlier.saturating_add(1), reason: reason.clone() };
+            self.slow_failures = Some((failures, now));
+        }
+
         let digest = self.definition.as_ref().map(|it| it.digest.clone());
         let step = sequence.failed_step().map(Step::to_string);
         self.failed_run =
@@ -180,6 +188,20 @@ impl ServiceRun {
         if self.is_started() {
             self.backup_failures.reason = None;
         }
+
+        let is_quiet = self.quiet_minute_end().is_some_and(|end| now.may_have_reached(end));
+        self.has_worked_for_a_minute = is_quiet && self.is_master();
+        if is_quiet {
+            self.slow_failures = None;
+        }
+    }
+
+    /// Returns when the slow failures expire: once the service has worked on this master for a
+    /// minute, or on a follower a minute after the last one.
+    pub(super) fn quiet_minute_end(&self) -> Option<Moment> {
+        let began =
+            if self.is_master() { self.works_since? } else { self.slow_failures.as_ref()?.1 };
+        Some(began.after(RECOVERED_AFTER))
     }
 
     /// Updates the failure state of a service that currently works on this master.

@@ -51,6 +51,7 @@ use crate::runner::record::{AppliedStep, FailedRun};
 use crate::runner::rerun::{BackupProgress, Rerun, RerunAction};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
+use crate::runner::slow_failures::SlowFailures;
 
 /// How long `backup` steps get to exit after a forced stop begins, before they are killed. For the
 /// master's steps, the lease determines this time.
@@ -142,6 +143,10 @@ pub(super) struct ServiceRun {
     is_on_trial: bool,
     /// Since when the currently running steps have been working on this master.
     works_since: Option<Moment>,
+    /// Whether `works_since` lay `RECOVERED_AFTER` in the past in the latest round.
+    has_worked_for_a_minute: bool,
+    /// The recent slow failures as master, and the time of the last one (R305).
+    slow_failures: Option<(SlowFailures, Moment)>,
     /// When the current start began. Cleared once the service works on this master.
     start_began: Option<Moment>,
     /// When the service began to start. Set only in the round in which that start succeeds, and
@@ -645,6 +650,7 @@ impl ServiceRun {
             self.overrun.map(|overrun| overrun.reported_until),
             self.wait_limit.filter(|limit| !now.may_have_reached(*limit)),
             self.trial_end().filter(|end| !now.may_have_reached(*end)),
+            self.quiet_minute_end().filter(|end| !now.may_have_reached(*end)),
         ];
         all.into_iter().flatten().reduce(Moment::earliest)
     }

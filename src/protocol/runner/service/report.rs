@@ -57,6 +57,8 @@ impl ServiceRun {
             failed_step: self.failed_run.as_ref().and_then(|run| run.step.clone()),
             is_failure_shared: self.is_failure_shared(),
             trial_ms: self.trial_time().map(as_ms),
+            slow_failures: self.slow_failures.as_ref().map(|(failures, _)| failures.clone()),
+            has_worked_for_a_minute: self.has_worked_for_a_minute,
             is_starting: obstacle.is_none() && store_failure.is_none() && self.is_starting(),
             endurance: self.sequence().map(Sequence::endurance).unwrap_or_default(),
             has_failed_run: obstacle.is_none() && failed_run_obstacle.is_some(),

@@ -104,6 +104,14 @@ impl OutageHistory {
         Some(self.failures.get(node)?.get(workload)?.at)
     }
 
+    /// Returns whether `workload` has failed on `node` in its ongoing outage, and `node` has kept
+    /// reporting that failure as a follower, without any sign of a repair.
+    pub(crate) fn has_unrepaired_failure(&self, node: &NodeId, workload: &Workload) -> bool {
+        let Some(outage) = self.outage(workload) else { return false };
+        let failure = self.failures.get(node).and_then(|failures| failures.get(workload));
+        failure.is_some_and(|it| it.is_lasting && it.at.has_surely_reached(outage.began))
+    }
+
     /// Returns the workloads whose last failure on `node` was at or after `since`.
     pub(crate) fn failed_since(
         &self,

@@ -7,8 +7,9 @@
 //! shared. The service runner records this verdict with the failure.
 //!
 //! In a long outage the nodes take turns as master, so the service may fail on this node several
-//! times. The other master's failure only has to come after the *first* of these. Otherwise the
-//! verdict would depend on which node happens to be master when the cause goes away.
+//! times. The other master's failure only has to come after the *first* of these. That master need
+//! not be the one on which the service recovers, if the latter has failed earlier in the outage.
+//! Otherwise the verdict would depend on which node happens to be master when the cause goes away.
 //!
 //! The verdict is only a guess, because an operator may have repaired the master alone. It allows
 //! mastership to move back to this node, but a master whose service is down prefers a node without a
@@ -55,8 +56,9 @@ enum Evidence {
     Disproved,
     /// The service has failed on this node during the current outage.
     FailedHere {
-        /// The masters on which the service has failed since its first failure on this node.
-        failed_afterwards: BTreeSet<NodeId>,
+        /// The masters on which a recovery excuses this node. The service has failed on the first of
+        /// them since its first failure here, and on the others at some time in the outage.
+        other_masters: BTreeSet<NodeId>,
         /// The last time at which the service was down, or its state was unknown.
         last_doubt: Moment,
     },
@@ -64,7 +66,7 @@ enum Evidence {
 
 impl Evidence {
     fn failed_here(now: Moment) -> Self {
-        Self::FailedHere { failed_afterwards: BTreeSet::new(), last_doubt: now }
+        Self::FailedHere { other_masters: BTreeSet::new(), last_doubt: now }
     }
 }
 
@@ -166,6 +168,7 @@ impl NodeState {
 
         let is_comparable = self.fails_like_this_node(master, report);
         let services = &self.fitness.services;
+        let history = &self.placement.history;
         let SharedFailures { evidence, verdicts } = &mut self.placement.shared_failures;
 
         // Another node is master, so keep only the `FailedHere` evidence. The other kinds,
@@ -174,10 +177,13 @@ impl NodeState {
 
         let mut recovered = BTreeSet::new();
         for (name, observed) in evidence.iter_mut() {
-            let Evidence::FailedHere { failed_afterwards, last_doubt } = observed else { continue };
-            let is_down = down.contains(&Workload::Service(name.clone()));
-            if is_down && is_comparable {
-                failed_afterwards.insert(master.clone());
+            let Evidence::FailedHere { other_masters, last_doubt } = observed else { continue };
+            let workload = Workload::Service(name.clone());
+            let is_down = down.contains(&workload);
+            let has_failed_earlier =
+                !other_masters.is_empty() && history.has_unrepaired_failure(master, &workload);
+            if (is_down || has_failed_earlier) && is_comparable {
+                other_masters.insert(master.clone());
             }
 
             // `last_doubt` is the last time at which the service was not known to work on the
@@ -189,7 +195,7 @@ impl NodeState {
             }
 
             if now.waited_since(*last_doubt) >= RECOVERED_AFTER {
-                if failed_afterwards.contains(master) {
+                if other_masters.contains(master) {
                     verdicts.insert(name.clone());
                 }
                 recovered.insert(name.clone());

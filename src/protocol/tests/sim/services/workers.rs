@@ -17,6 +17,7 @@ use crate::runner::effects::{FailureCause, Input};
 use crate::runner::messages::{LocalService, ServiceState};
 use crate::runner::mutant::{DISABLED, RunnerRule};
 use crate::runner::short_runs::Endurance;
+use crate::runner::slow_failures::{FailureChain, chain_after_report};
 use crate::tests::sim::random::Draw;
 
 const SEEDS: Range<u64> = 1..9;
@@ -405,5 +406,93 @@ fn a_lowered_stop_time_applies_to_a_stop_that_has_begun() {
             scene.run_for(seconds(10));
             assert!(scene.has_moved(), "{end:?}, stop: {stop}s");
         }
+    }
+}
+
+/// The master's record of the worker's slow failures.
+#[derive(Default)]
+struct WorkerRecord {
+    reports: [Option<LocalService>; NODES],
+    chain: Option<FailureChain>,
+    /// For how many seconds the present worker has been running.
+    worker_age: u64,
+}
+
+impl WorkerRecord {
+    /// Lets `span` seconds pass, in which the worker crashes after `lifetime` seconds on each of the
+    /// `broken` nodes. Returns the seconds in which the record shows an outage.
+    ///
+    /// The record gets the reports only once a second, so it misses a failure that is repaired at
+    /// once, as the real one does.
+    fn watch(&mut self, scene: &mut Scene, span: u64, broken: &[usize], lifetime: u64) -> Vec<u64> {
+        let mut outage = Vec::new();
+        for second in 0..span {
+            let running = scene.world.hosts.iter_mut().find(|it| it.has_started(Workload::Web));
+            self.worker_age = if running.is_some() { self.worker_age + 1 } else { 0 };
+            if let Some(host) = running
+                && broken.contains(&host.index)
+                && self.worker_age > lifetime
+            {
+                host.steps.exit_command(FailureCause::WentDown);
+                self.worker_age = 0;
+            }
+            scene.run_for(seconds(1));
+
+            for (host, old) in scene.world.hosts.iter().zip(&mut self.reports) {
+                let new = &host.daemon.as_ref().unwrap().report().unwrap().services["web"];
+                let node = host.index.to_string();
+                self.chain = chain_after_report(self.chain.take(), &node, old.as_ref(), new);
+                *old = Some(new.clone());
+            }
+            if self.chain.as_ref().is_some_and(|it| it.is_outage) {
+                outage.push(second);
+            }
+        }
+        outage
+    }
+}
+
+/// R305
+#[test]
+fn a_worker_that_fails_slowly_everywhere_is_down_until_it_has_worked_for_a_minute() {
+    for seed in SEEDS {
+        for (lifetime, moves_on_failure) in [(12, true), (30, true), (55, true), (30, false)] {
+            let case = format!("seed {seed}, {lifetime} s, moves: {moves_on_failure}");
+            let mut scene = Scene::new(seed, QUICK, QUICK);
+            scene.edit_worker(|web| web.moves_on_failure = moves_on_failure);
+            let mut record = WorkerRecord::default();
+
+            let outage = record.watch(&mut scene, 400, &[0, 1, 2], lifetime);
+            let began = *outage.first().expect(&case);
+            assert!((3 * lifetime..3 * lifetime + 20).contains(&began), "{case}: {began} s");
+            assert_eq!(outage, Vec::from_iter(began..400), "{case}");
+
+            let rest = record.watch(&mut scene, 120, &[], lifetime);
+            assert!(record.worker_age >= 60 && record.chain.is_none(), "{case}: {rest:?}");
+        }
+    }
+}
+
+/// R305
+#[test]
+fn a_worker_that_works_on_the_next_node_or_for_a_minute_is_never_down() {
+    for seed in SEEDS {
+        let mut scene = Scene::new(seed, QUICK, QUICK);
+        let mut record = WorkerRecord::default();
+        let first = scene.first;
+        assert_eq!(record.watch(&mut scene, 200, &[first], 25), [0; 0], "seed {seed}");
+        assert!(scene.has_moved() && record.chain.is_none(), "seed {seed}");
+
+        assert_eq!(record.watch(&mut scene, 400, &[0, 1, 2], 70), [0; 0], "seed {seed}");
+    }
+}
+
+/// R305
+#[test]
+fn quick_failures_on_several_masters_need_no_run_of_a_minute() {
+    for seed in SEEDS {
+        let mut scene = Scene::new(seed, QUICK, QUICK);
+        let mut record = WorkerRecord::default();
+        assert_eq!(record.watch(&mut scene, 100, &[0, 1, 2], 2), [0; 0], "seed {seed}");
     }
 }
