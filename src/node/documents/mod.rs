@@ -14,6 +14,7 @@ pub(crate) mod files;
 pub(crate) mod manual_edit;
 pub(crate) mod file_watch;
 pub mod archive;
+pub(crate) mod edit_log;
 pub(crate) mod reconcile;
 pub mod voter_support;
 
@@ -54,6 +55,8 @@ pub(crate) struct DocumentFiles {
     /// The inotify watch on the state directory, or `None` if it has failed.
     file_watch: Option<FileWatch>,
     manual_edits: ManualEdits,
+    /// The last document that was taken from the queue, with which the log compares the next.
+    previous: Document,
     /// The documents that could not be archived yet, for example because the disk was full.
     unarchived: Vec<Document>,
     /// When to try again to archive the documents in `unarchived`.
@@ -82,6 +85,7 @@ impl DocumentFiles {
             state,
             file_watch: watch_directory(directory.path()),
             manual_edits: ManualEdits::new(Arc::clone(driver), export, path),
+            previous: driver.committed(),
             unarchived: Vec::new(),
             archive_retry_at: None,
             quiet_at: None,
@@ -150,10 +154,16 @@ impl DocumentFiles {
         Ok(())
     }
 
-    /// Archives the documents that the driver has queued. Returns whether there were any.
+    /// Logs and archives the documents that the driver has queued. Returns whether there were any.
     fn take_documents(&mut self) -> bool {
         let documents: Vec<Document> = self.document_queue.take_all();
-        documents.iter().for_each(|document| self.manual_edits.record_committed(document));
+        for document in &documents {
+            self.manual_edits.record_committed(document);
+            if let Some(line) = edit_log::line(&self.previous, document) {
+                log::info!("{line}");
+            }
+            self.previous = document.clone();
+        }
 
         let has_new_documents = !documents.is_empty();
         if has_new_documents || self.archive_retry_at.is_some_and(Deadline::has_passed) {

@@ -32,6 +32,11 @@ pub(crate) fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
     full.or_else(|| Byline::new(&format!("quorate: {node}"), at_ms))
 }
 
+/// Returns whether `byline` is from `of_daemon`.
+pub(crate) fn is_daemon(byline: &Byline) -> bool {
+    byline.author().starts_with("quorate: ")
+}
+
 /// Returns the byline for an edit that a remote operator is requesting on `node`, such as
 /// `operator:anna@alpha`. This cannot be confused with a local user, because user names contain no
 /// colon.

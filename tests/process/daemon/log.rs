@@ -53,6 +53,24 @@ fn orderly_stops_and_returns_log_no_warning() {
 }
 
 #[test]
+fn every_node_logs_an_edit_once_and_without_its_secret() {
+    let cluster = Cluster::of(2);
+    cluster.await_settled();
+
+    let add = ["contact", "add", "ops", "webhook=http://127.0.0.1:1/s3cret", "paused=true"];
+    cluster.nodes[1].ask(&add).printed();
+    cluster.nodes[0].ask(&["maintenance", "on"]).printed();
+
+    for node in &cluster.nodes {
+        let log = eventually("the second edit is logged", || {
+            Some(node.log()).filter(|log| log.contains("@alpha: added maintenance"))
+        });
+        assert_eq!(log.matches("@bravo: added contacts.ops").count(), 1, "{log}");
+        assert!(!log.contains("s3cret"), "{log}");
+    }
+}
+
+#[test]
 fn a_killed_peer_and_the_loss_of_quorum_are_warnings() {
     let mut cluster = Cluster::of(2);
     cluster.await_settled();

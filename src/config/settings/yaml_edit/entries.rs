@@ -22,7 +22,7 @@ pub fn named<'a>(tree: &'a YamlNode, list: &str) -> Vec<(&'a str, &'a YamlNode)>
 
 /// Returns the `name` or `id` of an entry, or the entry itself if it is a string. The result is
 /// empty if the entry has no name.
-pub(super) fn name_of(entry: &YamlNode) -> &str {
+pub fn name_of(entry: &YamlNode) -> &str {
     let name = ["name", "id"].iter().find_map(|key| entry.at(&path_of(&[key]))).unwrap_or(entry);
     if let YamlNode::Text(name) = name { name } else { "" }
 }
