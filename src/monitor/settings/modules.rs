@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_config::settings::host_port::HostPort;
 use quorate_probe::settings::expect::Expectation;
 use quorate_probe::settings::probes::{HttpProbe, Probe, ProbeTarget, REDIRECTS_MAX, TcpProbe};
+use quorate_probe::settings::secret::Secret;
 use quorate_probe::settings::transport::Transport;
 use quorate_probe::settings::url::Url;
 
@@ -19,16 +20,21 @@ const UNUSED_PORT: u16 = 1;
 const DNS_PORT: u16 = 53;
 
 /// Returns a check that probes `target` as `module` specifies. If `module` names a configured check
-/// and `target` is `None`, the check keeps its configured target.
+/// and `target` is `None`, the check keeps its configured target. `hostname` selects one of several
+/// sites at the target.
 pub fn check(
     settings: Option<&Monitoring>,
     module: Option<&str>,
     target: Option<&str>,
+    hostname: Option<&str>,
 ) -> Result<Check, String> {
     let module = module.unwrap_or("http_2xx");
     let Some(check) = settings.and_then(|settings| settings.check(module)) else {
-        let probe = Some(built_in(module, target.ok_or("the parameter `target` is missing")?)?);
-        return Ok(Check::new(module.into(), probe, TIMEOUT));
+        let mut probe = built_in(module, target.ok_or("the parameter `target` is missing")?)?;
+        if let Some(hostname) = hostname {
+            select_site(&mut probe, hostname)?;
+        }
+        return Ok(Check::new(module.into(), Some(probe), TIMEOUT));
     };
 
     let mut check = Check::clone(check);
@@ -37,6 +43,9 @@ pub fn check(
 
     if let Some(target) = target {
         redirect(probe, target)?;
+    }
+    if let Some(hostname) = hostname {
+        select_site(probe, hostname)?;
     }
     Ok(check)
 }
@@ -93,48 +102,95 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
     })
 }
 
-/// Points `probe` at `target` instead of its configured target. A secret may go only to the
-/// configured target. So this fails if the probe sends anything that may be a secret, such as a
-/// header or a password.
+/// Points `probe` at `target` instead of its configured target.
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other kind keeps its own target")]
+fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
+    if has_secret(probe) {
+        return Err(refusal("target"));
+    }
+
+    match &mut probe.target {
+        ProbeTarget::Http(http) => http.url = url(target)?,
+        ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => {
+            tcp.address = address(target, Some(tcp.address.port))?;
+        }
+        ProbeTarget::Ping(host) => *host = address(target, Some(UNUSED_PORT))?.host,
+        // As in blackbox exporter, the target is the name server.
+        ProbeTarget::Dns(dns) => dns.server = Some(address(target, Some(DNS_PORT))?),
+        _ => return Err(refusal("target")),
+    }
+    Ok(())
+}
+
+/// Makes `probe` ask for the site `hostname`, which may have a port.
+///
+/// Blackbox exporter sends that name as `Host` and as the TLS server name in its HTTP prober, and as
+/// the server name in its TCP prober. Its other probers ignore the name (`Handler` in
+/// prober/handler.go, and `ProbeHTTP` in prober/http.go).
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other kind sends the name of a site")]
+fn select_site(probe: &mut Probe, hostname: &str) -> Result<(), String> {
+    let own_host = match &probe.target {
+        ProbeTarget::Http(http) => &http.url.host,
+        ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) if tcp.has_tls || tcp.starttls.is_some() => {
+            &tcp.address.host
+        }
+        _ => return Ok(()),
+    };
+    let site = Url::parse(&format!("http://{hostname}"))
+        .ok()
+        .filter(|_| HostPort::parse(hostname, Some(UNUSED_PORT)).is_ok())
+        .ok_or("invalid hostname: expected HOST or HOST:PORT")?;
+
+    if has_secret(probe) {
+        let own_site = match host_header(probe) {
+            Some(Secret::Value(own)) => url(own)?.host,
+            Some(Secret::File(_)) => return Err(refusal("hostname")),
+            None => probe.transport.sni.as_ref().unwrap_or(own_host).clone(),
+        };
+        return if own_site == site.host { Ok(()) } else { Err(refusal("hostname")) };
+    }
+
+    if let ProbeTarget::Http(http) = &mut probe.target {
+        http.headers.push(("Host".into(), Secret::Value(site.authority())));
+    }
+    probe.transport.sni = Some(site.host);
+    Ok(())
+}
+
+fn host_header(probe: &Probe) -> Option<&Secret> {
+    let ProbeTarget::Http(http) = &probe.target else { return None };
+    http.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host")).map(|(_, value)| value)
+}
+
+/// Returns whether `probe` sends anything that may be a secret, such as a header or a password. A
+/// secret may go only to the configured target, under its configured name.
 ///
 /// The struct patterns below deliberately list every field. Adding a field then causes a compile
 /// error here, which forces a decision on whether the field may hold a secret.
-#[expect(clippy::wildcard_enum_match_arm, reason = "any other kind keeps its own target")]
-fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
-    let has_secret = match &mut probe.target {
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other kind may send a secret")]
+fn has_secret(probe: &Probe) -> bool {
+    let sends_secret = match &probe.target {
         ProbeTarget::Http(http) => {
-            let HttpProbe { url: own, headers, body, basic, bearer, method: _, redirects: _ } =
-                &mut **http;
-            *own = url(target)?;
+            let HttpProbe { headers, body, basic, bearer, url: _, method: _, redirects: _ } =
+                &**http;
             !headers.is_empty() || body.is_some() || basic.is_some() || bearer.is_some()
         }
         ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => {
-            let TcpProbe { address: own, send, has_tls: _, starttls: _ } = tcp;
-            *own = address(target, Some(own.port))?;
+            let TcpProbe { send, address: _, has_tls: _, starttls: _ } = tcp;
             send.is_some()
         }
-        ProbeTarget::Ping(host) => {
-            *host = address(target, Some(UNUSED_PORT))?.host;
-            false
-        }
-        // As in blackbox exporter, the target is the name server.
-        ProbeTarget::Dns(dns) => {
-            dns.server = Some(address(target, Some(DNS_PORT))?);
-            false
-        }
-        // The target of any other kind of probe cannot be changed. Claim that the probe has a
-        // secret, so that the test below refuses the change.
+        ProbeTarget::Ping(_) | ProbeTarget::Dns(_) => false,
         _ => true,
     };
+    sends_secret || probe.transport.identity().is_some()
+}
 
-    if has_secret || probe.transport.identity().is_some() {
-        return Err(
-            "this check has credentials, `headers`, `body` or `send`, which go to its own \
-                    target only: leave out `target`, or use another module"
-                .into(),
-        );
-    }
-    Ok(())
+/// Returns the error for a `parameter` that would send the secrets of a check elsewhere.
+fn refusal(parameter: &str) -> String {
+    format!(
+        "this check has credentials, `headers`, `body` or `send`, which go to its own target only: \
+         leave out `{parameter}`, or use another module"
+    )
 }
 
 /// Parses `target` as a URL. The default scheme is HTTP, as in blackbox exporter.

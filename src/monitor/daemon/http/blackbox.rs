@@ -56,11 +56,17 @@ impl Blackbox {
         let settings = monitor.view().map(|view| view.settings);
         let module = request.parameter("module");
         let target = request.parameter("target");
-        let mut check =
-            match modules::check(settings.as_deref(), module.as_deref(), target.as_deref()) {
-                Ok(check) => check,
-                Err(why) => return HttpResponse::line(400, &why),
-            };
+        let hostname = request.parameter("hostname").filter(|it| !it.is_empty());
+        let check = modules::check(
+            settings.as_deref(),
+            module.as_deref(),
+            target.as_deref(),
+            hostname.as_deref(),
+        );
+        let mut check = match check {
+            Ok(check) => check,
+            Err(why) => return HttpResponse::line(400, &why),
+        };
 
         // End the probe `TIMEOUT_MARGIN` before Prometheus gives up, but leave it at least half of
         // the scrape timeout.

@@ -552,3 +552,20 @@ fn a_duration_in_heartbeat_is_refused_with_the_keys_that_take_one() {
         assert!(problem.to_string().contains("`timing.heartbeat`"), "{problem}");
     }
 }
+
+#[test]
+fn the_parameter_hostname_is_the_server_name_of_the_modules_with_tls() {
+    let server_name = |module| {
+        let check = settings::modules::check(
+            None,
+            Some(module),
+            Some("192.0.2.1:443"),
+            Some("Shop.test:443"),
+        );
+        check.unwrap().probe.unwrap().transport.sni
+    };
+
+    assert_eq!(server_name("http_2xx").as_deref(), Some("shop.test"));
+    assert_eq!(server_name("tls_connect").as_deref(), Some("shop.test"));
+    assert_eq!(server_name("tcp_connect"), None);
+}

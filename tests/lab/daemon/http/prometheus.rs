@@ -11,6 +11,7 @@ use super::{await_json_value, founded_with, get, http_address, send_raw, start_m
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::command::run;
 use crate::support::polling::eventually;
+use crate::support::stub_server::{StubServer, response};
 
 /// The monitoring configuration. `DOOR` is a placeholder for a node's HTTP address.
 const CHECKS: &str = r#"checks:
@@ -66,6 +67,45 @@ fn prometheus_gets_check_results_and_probes_and_no_credential_goes_to_another_ta
     assert!(value(&all, "quorate_incidents_open", "") >= 1.0);
 
     through_prometheus(&cluster, &alpha, &format!("http://{bravo}/liveness"));
+}
+
+#[test]
+fn the_parameter_hostname_selects_a_site_and_no_credential_goes_to_another_name() {
+    let server = StubServer::http(|request| {
+        response(if request.header("host").starts_with("shop.test") { 502 } else { 200 }, "", "")
+    });
+    let target = &server.address;
+    let mut cluster = founded_with(1, |_| "probe_clients: [127.0.0.0/8]\n".to_owned());
+    let node = http_address(&cluster, "alpha");
+    let checks = format!(
+        "checks:
+  - {{name: plain, http: 'http://{target}/', paused: true}}
+  - {{name: bearer, http: 'http://{target}/', bearer: secret, paused: true}}
+  - {{name: blog, http: 'http://{target}/', headers: {{Host: blog.test}}, paused: true}}"
+    );
+    start_monitoring(&mut cluster, &checks);
+
+    for (query, host, success) in [
+        (format!("target={target}&hostname="), target.as_str(), 1.0),
+        (format!("target={target}&hostname=shop.test"), "shop.test", 0.0),
+        (format!("target={target}&hostname=blog.test:8080"), "blog.test:8080", 1.0),
+        ("module=plain&hostname=shop.test".to_owned(), "shop.test", 0.0),
+        ("module=blog&hostname=blog.test".to_owned(), "blog.test", 1.0),
+    ] {
+        let families = read(&get(&node, &format!("/probe?{query}")).body).unwrap();
+        assert_eq!(value(&families, "probe_success", ""), success, "{query}");
+        assert_eq!(server.only().header("host"), host);
+    }
+
+    for query in [
+        "module=bearer&hostname=shop.test",
+        "module=blog&hostname=shop.test",
+        "module=plain&hostname=a%0D%0AX:%20y",
+        "module=plain&hostname=a/b",
+    ] {
+        assert_eq!(get(&node, &format!("/probe?{query}")).status, 400, "{query}");
+    }
+    assert!(server.all().is_empty());
 }
 
 /// Asserts that a rejected `/probe` request opens no connection to its target. `allowing` is the
