@@ -116,6 +116,8 @@ pub(super) struct Conversion {
     pages: Vec<EntryDraft>,
     /// The default contacts.
     pub(super) notify: Vec<String>,
+    /// Whether the source is a part of a configuration, which does not show whom a check alerted.
+    pub(super) lacks_contacts: bool,
     /// The name of the check that tests the nodes' own internet connection.
     pub(super) uplink: Option<String>,
     /// The YAML lines for the top-level keys of cluster.yaml that have no field of their own in
@@ -149,7 +151,8 @@ impl Conversion {
     }
 
     /// Adds a check that alerts the contacts in `notify`, and returns the check's final name. If
-    /// `notify` is empty, the check alerts nobody, not even the cluster's default contacts.
+    /// `notify` is empty, the check alerts nobody, not even the cluster's default contacts, unless
+    /// the source lacks its contacts.
     ///
     /// `check_with_default_contacts` describes the items of `notify`.
     pub(super) fn check(
@@ -160,6 +163,7 @@ impl Conversion {
         notify: &[(&str, &str)],
     ) -> Option<String> {
         if notify.is_empty()
+            && !self.lacks_contacts
             && let Ok(entry) = &mut drafted
         {
             entry.set("notify", YamlValue::List(Vec::new()));
@@ -215,7 +219,7 @@ impl Conversion {
         }
 
         if let Ok(entry) = &mut drafted {
-            entry.move_partial_login_to_header().follow_redirects();
+            entry.move_partial_login_to_header().note_harmful_port().follow_redirects();
             if names.is_empty() && notify.iter().any(|(sign, _)| sign.is_empty()) {
                 entry.note("none of its contacts was converted, so it alerts the default contacts");
             }

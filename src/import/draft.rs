@@ -8,6 +8,7 @@ use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_config::settings::duration;
 use quorate_config::settings::spelling::targets::split_login;
 use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_monitor::settings::checks::port_warning;
 use quorate_protocol::text::one_line;
 
 use super::foreign::Foreign;
@@ -250,6 +251,16 @@ impl EntryDraft {
     /// tool.
     pub(super) fn note_new_beat_url(&mut self) -> &mut Self {
         self.note("its job has to call `quorate beat`, or /beat/NAME/TOKEN on a node, from now on")
+    }
+
+    /// Adds a note if this is a `tcp` check whose probes can harm the server.
+    pub(super) fn note_harmful_port(&mut self) -> &mut Self {
+        if let Some(YamlValue::Text(address) | YamlValue::Word(address)) = self.value_of("tcp")
+            && let Some(warning) = port_warning(address)
+        {
+            self.note(warning);
+        }
+        self
     }
 
     /// Returns the notes about conditions that could not be converted.

@@ -145,9 +145,10 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     arrange(root);
     root.ignore("version");
     if !is_backup && !root.has("notification") {
-        conversion
-            .notes
-            .add_general("the file: it has no notifications, so no check has a contact");
+        conversion.lacks_contacts = true;
+        conversion.notes.add_general(
+            "the file: it has no notifications, so the checks alert the default contacts",
+        );
     }
 
     let tables = Tables::of(root);

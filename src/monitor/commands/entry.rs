@@ -254,8 +254,9 @@ pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
 /// After the edit, the action also prints the details of a changed page, or probes a changed check.
 fn parse(args: &mut Args) -> Parsed {
     let shows_page = matches!(args.command, Some("page add" | "page set")) && !args.has("dry-run");
-    let is_probed = matches!(args.command, Some("check add" | "check set"))
-        && !["no-probe", "dry-run", "json"].iter().any(|flag| args.has(flag));
+    let saves_check =
+        matches!(args.command, Some("check add" | "check set")) && !args.has("dry-run");
+    let is_probed = saves_check && !args.has("no-probe") && !args.has("json");
     let command = EntryCommand::parse(args)?;
     let flags = ChangeFlags::parse(args)?;
 
@@ -278,13 +279,17 @@ fn parse(args: &mut Args) -> Parsed {
 
         // The check is already saved at this point. So if probing it fails, only print a note, and
         // still exit with success.
-        if is_probed
-            && exit == Exit::Done
-            && let Err(Failure { message, .. }) = probe(&paths.socket, &final_name, console)
-        {
-            let again = format!("quorate check test {final_name}");
-            console
-                .note(&format!("the check is saved, but was not probed: {message}; try {again}"));
+        if saves_check && exit == Exit::Done {
+            let mut outcome = warn_of_port(&paths.socket, &final_name, console);
+            if is_probed && outcome.is_ok() {
+                outcome = probe(&paths.socket, &final_name, console);
+            }
+            if let Err(Failure { message, .. }) = outcome {
+                let again = format!("quorate check test {final_name}");
+                console.note(&format!(
+                    "the check is saved, but was not probed: {message}; try {again}"
+                ));
+            }
         }
         Ok(exit)
     })
@@ -477,6 +482,22 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
     let YamlEdit::At(path, Some(YamlValue::Word(name))) = edits.last()? else { return None };
     let [_list, _old_name, key] = &path[..] else { return None };
     (*key == "name").then_some(name)
+}
+
+/// Prints a warning if the probes of the check `name` can harm its target.
+fn warn_of_port(
+    socket: &ResolvedPath,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Failure> {
+    let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+    if let Some(check) = settings.as_ref().and_then(|all| all.check(name))
+        && check.kind() == "tcp"
+        && let Some(warning) = settings::checks::port_warning(&check.target())
+    {
+        console.note(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 /// Probes a check that was just saved, and prints the result of each node. Paused checks and beat

@@ -174,6 +174,18 @@ pub struct Check {
     pub runbook: Option<String>,
 }
 
+/// Returns a warning if `address`, the `HOST:PORT` of a `tcp` check, is the port of MariaDB or MySQL.
+///
+/// Such a server blocks a host after `max_connect_errors` connections without a login, 100 by
+/// default. Only a login resets the count, and a standby makes none. With `skip_name_resolve`, the
+/// server does not count (seen with MariaDB 10.11).
+pub fn port_warning(address: &str) -> Option<&'static str> {
+    address.ends_with(":3306").then_some(
+        "MariaDB and MySQL block a node after 100 probes of their port. Raise max_connect_errors on \
+         the server to 4294967295, or set skip_name_resolve if no grant uses a host name",
+    )
+}
+
 impl Check {
     /// Creates a check in which none of the optional keys are set.
     pub(super) fn new(name: Name, probe: Option<Probe>, timeout: Duration) -> Self {

@@ -232,3 +232,26 @@ fn certificate_expiry_becomes_a_tls_check_with_the_default_warning_period() {
     let mail = check("type: port, smtpSecurity: starttls, expiryNotification: true");
     assert_values(&mail, "tls: 'a:25', starttls: smtp, expires_in: null");
 }
+
+#[test]
+fn the_monitors_alone_do_not_show_that_nobody_was_alerted() {
+    let monitor = "{id: 1, name: a, type: ping, hostname: a, interval: 60, maxretries: 0}";
+    let (settings, notes) = converted(&format!("[{monitor}]"));
+    assert_values(&settings["checks"][0], "notify: null");
+    assert_has(&notes, &["the checks alert the default contacts"]);
+
+    let notification = "{id: 1, name: ops, config: {type: webhook, webhookURL: 'https://a'}}";
+    let (settings, _) = converted(&format!("[{monitor}, {notification}]"));
+    assert_values(&settings["checks"][0], "notify: []");
+}
+
+#[test]
+fn a_check_of_the_port_of_mysql_names_the_settings_that_prevent_a_lockout() {
+    for keys in ["type: port, port: 3306", "type: mysql, databaseConnectionString: 'mysql://a/b'"] {
+        let (_, notes) = check_with_notes(keys);
+        assert_has(&notes, &["max_connect_errors", "skip_name_resolve"]);
+    }
+
+    let (_, notes) = check_with_notes("type: port, port: 13306");
+    assert!(!notes.contains("max_connect_errors"), "{notes}");
+}
