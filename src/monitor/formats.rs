@@ -54,6 +54,13 @@ pub struct CheckReport {
     pub since_ms: Option<u64>,
     /// Why the check is not up, in one line. Null if there is nothing to report.
     pub reason: Option<String>,
+    /// Why the queried node's last probe has failed, while the node repeats it for confirmation.
+    /// Missing otherwise, and if the check is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed_failure: Option<String>,
+    /// How many of the check's last ten failed tries began within the last hour.
+    #[serde(default)]
+    pub recent_failed_tries: usize,
     /// The uptime over the last 24 hours, in parts per million of the monitored time. Null if the
     /// check was not monitored.
     pub uptime_24h_ppm: Option<u64>,

@@ -266,6 +266,11 @@ impl ReportTable {
         });
     }
 
+    /// Returns whether the table knows of a check, even if it has no report about it yet.
+    pub fn has(&self, check: &str) -> bool {
+        self.checks.contains_key(check)
+    }
+
     /// Returns the latest report from each node about a check, however old, sorted by node name.
     pub fn of(&self, check: &str) -> &[NodeReport] {
         self.checks.get(check).map_or(&[], |reports| &reports.nodes)

@@ -111,6 +111,11 @@ impl ProbeSchedule {
         self.confirmed.as_ref()
     }
 
+    /// Returns the last probe if it has failed, and the failure is not confirmed yet.
+    pub fn unconfirmed_failure(&self) -> Option<&FailedTry> {
+        if self.streak?.outcome == ProbeOutcome::Down { self.failed_tries.last() } else { None }
+    }
+
     /// Records that a probe has started.
     pub fn begin(&mut self, now: Now) {
         self.running = Some(now);

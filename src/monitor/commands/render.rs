@@ -12,6 +12,7 @@ use quorate_config::wire::json;
 use quorate_config::wire::monitoring::{STATES, count_states};
 use quorate_config::wire::words::Word;
 
+use crate::daemon::recent_probes::RESULTS_MAX;
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
     NoticeReport, ProbeReport, ProbesReport, RecentProbeReport, ReportedOutcome, ReportedSeverity,
@@ -212,7 +213,9 @@ fn states(checks: &[CheckReport], style: Style) -> String {
                 &cell(check.latency_us, round_trip),
                 &node_summary(check),
             ];
-            table.add(&cells, tone_of_state(&check.state), &remark(check));
+            let is_failing = check.unconfirmed_failure.is_some();
+            let tone = if is_failing { Tone::Warn } else { tone_of_state(&check.state) };
+            table.add(&cells, tone, &remark(check));
         }
     }
     table.text()
@@ -255,6 +258,11 @@ fn remark(check: &CheckReport) -> String {
     } else if let Some(node) = check.no_vote_at.first() {
         parts.push(format!("{node} has never reached it, and has no vote"));
     }
+    if let Some(reason) = &check.unconfirmed_failure {
+        parts.push(format!("failing, not yet confirmed: {reason}"));
+    } else if check.recent_failed_tries > 0 {
+        parts.push(format!("failed tries in the last hour: {}", recent_tries(check)));
+    }
     if parts.is_empty() && check.state == ReportedState::Unknown && !check.unknown_at.is_empty() {
         parts.push(format!("no result from {}", check.unknown_at.join(", ")));
     }
@@ -264,6 +272,12 @@ fn remark(check: &CheckReport) -> String {
     parts.extend(check.planned.then(|| "planned work".to_owned()));
     parts.extend(check.silenced_until.as_ref().map(|until| format!("silenced until {until}")));
     parts.join("; ")
+}
+
+/// Returns the number of recent failed tries, of which the daemon keeps only the last few.
+fn recent_tries(check: &CheckReport) -> String {
+    let more = if check.recent_failed_tries >= RESULTS_MAX { " or more" } else { "" };
+    format!("{}{more}", check.recent_failed_tries)
 }
 
 /// Renders a table with the probe result of each node. `title` is the heading of the first column.

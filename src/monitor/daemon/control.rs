@@ -116,7 +116,7 @@ impl Monitor {
 
         Ok(match request {
             MonitorRequest::Checks => json::of(&match view {
-                Some(view) => report::checks(view, history),
+                Some(view) => report::checks(self, view),
                 None => ChecksReport { schema: SCHEMA, master: master(), ..Default::default() },
             }),
             MonitorRequest::Check(name) => {

@@ -13,7 +13,7 @@ mod committed;
 mod event_loop;
 mod prober;
 mod report_links;
-mod recent_probes;
+pub(crate) mod recent_probes;
 mod received_beats;
 pub mod link;
 pub mod stored_record;

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use quorate_alerting::checks::uncounted::reprobe_uncounted;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
-use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::common_cause::CommonCause;
 use quorate_alerting::probing::reports::ObservationBatch;
 use quorate_alerting::probing::schedule::ProbeSchedule;
@@ -221,12 +221,19 @@ impl Prober {
             return false;
         };
         // `finish` returns `None` if another probe must confirm this result before it is reported.
-        let Some(observation) = schedule.finish(policy, result, now).cloned() else { return false };
+        let Some(observation) = schedule.finish(policy, result, now).cloned() else {
+            if let Some(failed) = schedule.unconfirmed_failure() {
+                lock(&self.monitor.recent_probes).add_own_try(name, &self.monitor.node, failed);
+            }
+            return false;
+        };
 
         // Store the result in the same way as a result from a peer, and publish it to the peers.
+        // This node has already listed its failed tries.
         let revision = committed.document.revision;
         let result = Arc::clone(&observation.result);
-        let observations = vec![(name.clone(), observation.clone())];
+        let own = Observation { failed_tries: Vec::new(), ..observation.clone() };
+        let observations = vec![(name.clone(), own)];
         let batch = ObservationBatch { revision, sent: now.local, clock: None, observations };
         let is_change = !self.monitor.receive(&self.monitor.node, batch).is_empty();
         let has_failed_tries = !observation.failed_tries.is_empty();

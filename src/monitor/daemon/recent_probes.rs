@@ -4,7 +4,8 @@
 //! they are confirmed results (M2), and cause no further traffic. They are never written to disk.
 //!
 //! A result also brings the failed tries that preceded it. These have a list of their own, so that
-//! later successes do not displace them.
+//! later successes do not displace them. This node lists its own tries at once, because their
+//! confirmation can take many minutes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -17,7 +18,7 @@ use quorate_protocol::time::LocalTime;
 
 /// The maximum number of results in a list. That many are kept for each node, because a list may
 /// leave out all other nodes.
-const RESULTS_MAX: usize = 10;
+pub(crate) const RESULTS_MAX: usize = 10;
 
 /// The recent results of all checks.
 #[derive(Default)]
@@ -58,23 +59,39 @@ struct NodeResults {
 impl RecentProbes {
     /// Adds those results of the check `name` in `table` that are new.
     pub(super) fn update(&mut self, name: &Name, table: &ReportTable) {
-        let reports = table.of(name);
-        for report in reports {
-            let nodes = self
-                .checks
-                .entry(name.clone())
-                .or_insert_with(|| Vec::with_capacity(reports.len()));
-            match nodes.iter_mut().find(|it| it.node == report.node) {
-                Some(known) => known.add(report),
-                None => nodes.push(NodeResults::new(report)),
-            }
+        for report in table.of(name) {
+            self.results_of(name, &report.node).add(report);
         }
+    }
+
+    /// Adds a failed try of the check `name` on this `node`.
+    pub(super) fn add_own_try(&mut self, name: &Name, node: &Name, failed: &FailedTry) {
+        let list = &mut self.results_of(name, node).failed_tries;
+        prepend(list, failed.probed, ProbeOutcome::Down, &failed.reason, failed.latency_us);
+    }
+
+    fn results_of(&mut self, name: &Name, node: &Name) -> &mut NodeResults {
+        let nodes = self.checks.entry(name.clone()).or_default();
+        let index = nodes.iter().position(|it| it.node == *node).unwrap_or_else(|| {
+            nodes.reserve_exact(1);
+            nodes.push(NodeResults::new(node.clone()));
+            nodes.len() - 1
+        });
+        &mut nodes[index]
+    }
+
+    /// Returns the reason of the last probe of `node` for the check `name`, if that was a failed try.
+    pub(super) fn unconfirmed_failure(&self, name: &str, node: &Name) -> Option<&str> {
+        let own = self.checks.get(name)?.iter().find(|it| it.node == *node)?;
+        let failed = own.failed_tries.front()?;
+        let is_last = own.results.front().is_none_or(|result| result.began < failed.began);
+        is_last.then_some(&*failed.reason)
     }
 
     /// Drops the results that an edit of cluster.yaml has made void. `changed` are the checks that
     /// the edit has added, changed or removed. `table` must already reflect the edit.
     pub(super) fn reconfigure(&mut self, changed: &[Name], table: &ReportTable) {
-        self.checks.retain(|name, _| !table.of(name).is_empty());
+        self.checks.retain(|name, _| table.has(name));
         for name in changed {
             self.checks.remove(name);
             // A peer that learned of the edit earlier may already have sent a result.
@@ -109,12 +126,9 @@ impl RecentProbes {
 }
 
 impl NodeResults {
-    fn new(first: &NodeReport) -> Self {
+    fn new(node: Name) -> Self {
         let results = VecDeque::with_capacity(RESULTS_MAX);
-        let mut new =
-            Self { node: first.node.clone(), newest: None, results, failed_tries: VecDeque::new() };
-        new.add(first);
-        new
+        Self { node, newest: None, results, failed_tries: VecDeque::new() }
     }
 
     /// Adds the result in `report`, unless it has been added before.

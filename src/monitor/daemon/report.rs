@@ -7,7 +7,7 @@
 //!
 //! A report has two sources. `view.record` has the master's verdicts, which give a check its state.
 //! `view.reports` has the probe results of the individual nodes, which explain that state. The
-//! report on one check adds what `Monitor` keeps only for display: recent probes and the last beat.
+//! reports add what `Monitor` keeps only for display: recent probes and the last beat.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,7 +28,7 @@ use quorate_system::clock;
 use quorate_system::thread::lock;
 
 use crate::daemon::received_beats::ReceivedBeat;
-use crate::daemon::recent_probes::ProbeList;
+use crate::daemon::recent_probes::{ProbeList, RecentProbe};
 use crate::daemon::{Monitor, MonitorView, obstacles};
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
@@ -39,15 +39,17 @@ use crate::history::UptimeHistory;
 use crate::settings::Check;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// How long a failed try is mentioned in the list of checks.
+const TRIES_COUNTED_FOR: Duration = Duration::from_secs(3600);
 /// The maximum number of ended incidents in the report on one check.
 const RECENT_INCIDENTS_MAX: usize = 10;
 /// The maximum number of names in each list of the status report.
 const NAMES_MAX: usize = 5;
 
 /// Returns the report that lists all checks.
-pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
+pub fn checks(monitor: &Monitor, view: &MonitorView) -> ChecksReport {
     let planned = planned_work(view);
-    let rows = subjects(view).map(|(check, it)| row(view, history, check, &it, &planned));
+    let rows = subjects(view).map(|(check, it)| row(monitor, view, check, &it, &planned));
     ChecksReport {
         schema: SCHEMA,
         master: text(view.master.as_ref()),
@@ -65,7 +67,7 @@ pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckD
 
     let planned = planned_work(view);
     let states = Subject::all_of(&check.name, policy);
-    let states = states.map(|it| row(view, history, check, &it, &planned));
+    let states = states.map(|it| row(monitor, view, check, &it, &planned));
 
     let mut notify = texts(&policy.notify);
     notify.retain(|name| config.contacts.get(name.as_str()).is_some_and(|it| !it.is_paused));
@@ -454,8 +456,8 @@ fn subjects(view: &MonitorView) -> impl Iterator<Item = (&Check, Subject)> {
 
 /// Returns the summary of one subject, which is one row in the list of checks.
 fn row(
+    monitor: &Monitor,
     view: &MonitorView,
-    history: &UptimeHistory,
     check: &Check,
     subject: &Subject,
     planned: &BTreeSet<Name>,
@@ -477,6 +479,7 @@ fn row(
     // If both a silence and a maintenance window apply, the later end counts.
     let silenced_until = silence.into_iter().chain(window.map(|(_, end)| end)).max();
 
+    let history = monitor.history();
     let history_subject = view.history_of(subject);
     let uptime = |days: u32| history.uptime(&history_subject, now.before(DAY * days), now).up_ppm();
 
@@ -523,7 +526,32 @@ fn row(
     } else {
         probe_reason
     };
+
+    if !matches!(state, CheckState::Down | CheckState::Unreachable | CheckState::Paused) {
+        add_failed_tries(monitor, view, subject, &mut row);
+    }
     row
+}
+
+/// Adds the failed tries of the nodes that have a vote on `subject` to its `row`.
+fn add_failed_tries(
+    monitor: &Monitor,
+    view: &MonitorView,
+    subject: &Subject,
+    row: &mut CheckReport,
+) {
+    let name = row.name.as_str();
+    let nodes = subject.nodes(&view.settings.config.checks[name]);
+    let voters: Vec<_> = nodes.iter().filter(|it| !has_no_vote(view, name, it)).collect();
+    let recent = lock(&monitor.recent_probes);
+
+    let tries = recent.list(ProbeList::FailedTries, name, &voters);
+    let is_recent = |probe: &RecentProbe| view.now.local.since(probe.began) < TRIES_COUNTED_FOR;
+    row.recent_failed_tries = tries.iter().filter(|(_, probe)| is_recent(probe)).count();
+
+    if voters.contains(&&monitor.node) {
+        row.unconfirmed_failure = recent.unconfirmed_failure(name, &monitor.node).map(Into::into);
+    }
 }
 
 /// Adds the probe results of the individual nodes to `row`, and returns a reason to show for the

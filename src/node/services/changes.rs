@@ -1,18 +1,55 @@
-//! Describes the changes of the wanted definitions as events, so that the history of every node
-//! shows when a service was changed, and on which node.
+//! Describes the changes of the service record as events, so that the history of every node shows
+//! when a service was changed or interrupted, and on which node.
 
 use quorate_config::settings::main_service::COMMAND_LINE;
 use quorate_config::wire::codes::Code;
-use quorate_config::wire::services::{ServiceRecord, WantedDigests};
+use quorate_config::wire::services::{LocalService, ServiceRecord, ServiceState};
 
 use crate::events::DaemonEvent;
 
-/// Returns an event for each service whose wanted definition in `record` is not the `known` one.
-pub(super) fn events(known: &WantedDigests, record: &ServiceRecord) -> Vec<DaemonEvent> {
+/// Returns the events for the change from the record `old` to `new`, as seen on the node `me`.
+pub(crate) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<DaemonEvent> {
+    let mut events = changed_definitions(old, new);
+
+    // A node has events about its own services, and a change of master explains the first start.
+    for (node, now) in new.nodes.iter().filter(|(node, _)| *node != me) {
+        let Some(before) = old.nodes.get(node).filter(|it| it.term != 0) else { continue };
+        for (name, service) in &now.services {
+            let Some(was) = before.services.get(name) else { continue };
+            if let Some(what) = interruption(was, service, before.term == now.term) {
+                let message = format!("service {name} {what} on {node}");
+                events.push(DaemonEvent::new(Code::ServiceInterrupted, message));
+            }
+        }
+    }
+    events
+}
+
+/// Describes what has happened to a service between two reports of a master.
+fn interruption(
+    old: &LocalService,
+    new: &LocalService,
+    is_same_term: bool,
+) -> Option<&'static str> {
+    use ServiceState::{Failed, Running, Starting, Stopped, Stopping};
+
+    match (old.state, new.state) {
+        (Running, Stopping) => Some("is stopping"),
+        _ if !is_same_term || old.since_ms == new.since_ms => None,
+        (Running | Stopping | Failed | Starting, Stopped) => Some("was stopped"),
+        (Running | Stopping | Failed, Starting | Running) => Some("was restarted"),
+        (Stopped, Starting | Running) => Some("was started"),
+        _ => None,
+    }
+}
+
+/// Returns an event for each service whose wanted definition in `record` differs from that in `old`.
+fn changed_definitions(old: &ServiceRecord, record: &ServiceRecord) -> Vec<DaemonEvent> {
     let mut events = Vec::new();
     for (name, wanted) in &record.wanted {
         let place = wanted.changed_on.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
-        let change = match (known.get(name).and_then(Option::as_ref), &wanted.digest) {
+        let change = match (old.wanted.get(name).and_then(|it| it.digest.as_ref()), &wanted.digest)
+        {
             (None, Some(new)) if new == COMMAND_LINE => {
                 format!("added{place}, by the command line")
             }

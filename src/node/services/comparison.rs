@@ -58,17 +58,16 @@ pub(super) fn run(services: &Services) {
     let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
     let mut next_takeover_request = Deadline::now();
     let mut was_position_removed = false;
-    let mut known_digests =
-        cache.read(&services.driver.committed(), SERVICE_RECORD).wanted_digests();
+    let mut known = cache.read(&services.driver.committed(), SERVICE_RECORD).clone();
 
     loop {
         let committed = services.driver.committed();
         let name = services.driver.name();
         let recorded = cache.read(&committed, SERVICE_RECORD);
-        for event in changes::events(&known_digests, recorded) {
+        for event in changes::events(&known, recorded, name.as_str()) {
             services.driver.report_event(event);
         }
-        known_digests = recorded.wanted_digests();
+        known.clone_from(recorded);
 
         // A service's `position` command measures how recent a node's data is. Tell the election
         // whether the service with that command has been removed.

@@ -9,6 +9,7 @@ const TOLD = {
   'check-up': 'up', 'service-started': 'up', 'storage-writable': 'up', 'node-isolated-over': 'up',
   'delivery-resumed': 'up', 'peer-both-ways': 'up', 'check-down': 'down',
   'check-acknowledged': 'maintenance', 'check-silenced': 'maintenance', 'service-stopped': 'maintenance',
+  'service-interrupted': 'maintenance',
   'node-joined': 'maintenance', 'node-promoted': 'maintenance', 'node-moved': 'maintenance',
   'key-changed': 'maintenance', 'health-changed': 'partly',
 };
@@ -21,7 +22,7 @@ function succession({ time, change: { to } }, { last, gap, wasCutOff }, status) 
   if (wasCutOff) return ['up', `${to} is master; this node knew of none for ${span(gapMs)}`];
   if (last === to) return ['partly', `${to} is master again, after ${span(gapMs)} without one`];
   if (PLANNED.test(gap.reason) && gapMs < status.dead_after_ms) {
-    return ['maintenance', `${last} handed over to ${to} in ${span(gapMs)}`];
+    return ['maintenance', `${last} handed over to ${to}, with ${span(gapMs)} between their terms`];
   }
   // A promise expires this long after the last heartbeat of the master.
   const took = gap.reason === 'promise-expired' ? `about ${span(gapMs + status.promise_ms)}` : span(gapMs);
@@ -71,6 +72,20 @@ function tell(event, seen, status) {
   }
 }
 
+/** Two failures or restarts of a service that are closer than this belong to one crash loop. */
+const LOOP_WITHIN_MS = 120e3;
+
+/** Joins the last of `entries` with the same failure before it, and with the restart between the two. */
+function foldCrashLoop(entries) {
+  const last = entries.at(-1), [, service] = last.message.split(' ');
+  if (!/^service-(failed|interrupted)$/.test(last.code)) return;
+  const isRestart = ({ code, message }) => /^service-(started|blocked)$/.test(code) && message.split(' ')[1] === service;
+  const index = entries.findLastIndex(entry => entry !== last && !isRestart(entry)), before = entries[index];
+  if (before?.message !== last.message || Date.parse(last.time) - Date.parse(before.time) > LOOP_WITHIN_MS) return;
+  const times = (before.times ?? 1) + 1, details = entries.splice(index).flatMap(entry => entry.details);
+  entries.push({ ...last, times, details, text: `${last.message} (${times} times)` });
+}
+
 /**
  * Entries of `time`, `state` and `text`, the newest first. Each has in `details` its own event and
  * the untold ones that belong to it.
@@ -91,7 +106,9 @@ export function account({ events, link_events = [] }, status) {
       if (!event.change) (entries.at(-1)?.details ?? own).push(...details);
       details = [];
     }
-    entries.push({ time: event.time, state, text, details: own, isAboutCheck: event.code.startsWith('check-') });
+    const { time, code, message } = event;
+    entries.push({ time, code, message, state, text, details: own, isAboutCheck: code.startsWith('check-') });
+    foldCrashLoop(entries);
   }
   if (seen.gap && !seen.hasStopped) {
     entries.push({ time: seen.gap.time, state: 'down', text: `${seen.last} is no longer master, and this node knows of no other`, details });

@@ -29,7 +29,16 @@ export const targetOf = check => joined(check.kind !== 'http' && check.kind, che
 /** An outage during planned work is no alarm. */
 const toneOf = check => check.planned && check.state !== 'paused' ? 'maintenance' : check.state;
 
-export const statePill = check => pill(toneOf(check), check.state);
+/** Whether the node that shows this page is repeating a failed probe. */
+export const isFailing = check => Boolean(check.unconfirmed_failure) && !check.planned;
+
+export const statePill = check => isFailing(check) ? pill('warning', 'failing') : pill(toneOf(check), check.state);
+
+/** The probes that have failed without causing an outage. A node keeps only the last ten. */
+function failedTries({ unconfirmed_failure: reason, recent_failed_tries: tries }) {
+  if (reason) return `not yet confirmed: ${reason}`;
+  return tries > 0 && `${tries < 10 ? tries : '10 or more'} failed ${tries > 1 ? 'tries' : 'try'} in the last hour`;
+}
 
 /** Why a check is not up, and what has been done about it. */
 export function remark(check) {
@@ -38,11 +47,13 @@ export function remark(check) {
   const text = joined(
     check.reason,
     nodes > 1 && down_at.length && `down for ${down_at.length} of ${nodes} nodes`,
+    failedTries(check),
     check.last_state && `last known: ${check.last_state}`,
     check.flapping && 'flapping',
     check.acknowledged && 'acknowledged',
     check.silenced_until && `${check.planned ? 'planned work' : 'silenced'} until ${moment(check.silenced_until)}`);
-  return text && h('p.remark', { 'data-state': toneOf(check) === 'up' ? 'paused' : toneOf(check) }, text);
+  const toneIfUp = failedTries(check) ? 'warning' : 'paused';
+  return text && h('p.remark', { 'data-state': toneOf(check) === 'up' ? toneIfUp : toneOf(check) }, text);
 }
 
 function row(check, series) {

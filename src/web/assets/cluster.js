@@ -1,13 +1,14 @@
-// The Cluster view: findings, master, links, services, nodes, and what happened.
+// The Cluster view: services, findings, master, links, nodes, and what happened.
 
 import { account } from './account.js';
 import { inviteNode, nodeControls, serviceControls } from './controls.js';
-import { h } from './dom.js';
+import { grouped, h } from './dom.js';
 import { count, instant, joined, latency, moment, span } from './format.js';
 import { linksPanel, votes } from './links.js';
 import { adviceLine, button, facts, listPanel, panel, pill } from './parts.js';
 import { may } from './session.js';
-import { causes, findings, isReadOnly, redraw, store } from './store.js';
+import { firstSteps } from './settings.js';
+import { causes, findings, firstView, isReadOnly, redraw, store } from './store.js';
 
 const ROWS_MAX = 60;
 
@@ -91,18 +92,37 @@ const findingEntry = ({ id, code, state, message, advice, consequences = [] }) =
   code === 'targets-down' ? h('p', h('a', { href: '/#/incidents' }, 'Show the open incidents')) : adviceLine(advice),
   consequences.length > 0 && h('details', h('summary', count(consequences.length, 'consequence')), h('ul', consequences.map(findingEntry))));
 
+/** Whether a finding says that a service has failed on a node, now or in its last run there. */
+const isFailedRun = ({ code, failure }) => Boolean(failure) || code === 'start-failed';
+
+/**
+ * The causes, with one entry for a service that fails on several nodes. The gravest finding comes
+ * first, and becomes that entry.
+ */
+function stories() {
+  const storyOf = cause => cause.service && cause.state && isFailedRun(cause) ? `service ${cause.service}` : cause.id;
+  return [...grouped(causes(), storyOf).values()].map(([first, ...others]) => ({
+    ...first,
+    consequences: [...first.consequences, ...others.flatMap(other => [{ ...other, consequences: [] }, ...other.consequences])],
+  }));
+}
+
 function serviceEntry(service) {
   const { name, state, node, since, addresses = [], reason, nodes } = service;
-  const tone = { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
-  const word = service.waits_for ? 'waiting' : state;
+  const tone = service.keeps_failing ? 'down' : { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
+  const word = service.waits_for ? 'waiting' : service.keeps_failing && state === 'running' ? 'failing' : state;
   const where = state === 'idle' ? 'runs nowhere' : word + (node && state !== 'stopped' ? ` on ${node}` : '');
   // As in `quorate service list`: the daemon's verdict on each node to which it could move.
   const others = nodes.filter(one => one.node !== node), ready = others.filter(one => one.ready).map(one => one.node);
+  // The findings give the error message of a failed run.
+  const hasFailed = one => findings().some(finding => finding.service === name && finding.node === one.node && isFailedRun(finding));
+  const hindered = others.filter(one => one.obstacle), failed = hindered.filter(hasFailed).map(one => one.node);
   return h('li.ends.wrap', { key: name }, h('div',
     h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
-    reason && h('p.warning', reason),
+    reason && state !== 'failed' && h('p.warning', reason),
     h('p.soft', `Ready to take over: ${ready.join(', ') || 'none'}`),
-    others.filter(one => one.obstacle).map(one => h('p.warning', `${one.node} is not eligible: ${one.obstacle}`))),
+    failed.length > 0 && h('p.warning', `It has failed on ${failed.join(', ')}, which ${failed.length > 1 ? 'are' : 'is'} not eligible.`),
+    hindered.filter(one => !hasFailed(one)).map(one => h('p.warning', `${one.node} is not eligible: ${one.obstacle}`))),
   h('div.controls', serviceControls(service)));
 }
 
@@ -181,9 +201,10 @@ function accountPanel(history, status) {
 export function clusterView() {
   const { status, history } = store, nodes = allNodes(status);
   return [
-    listPanel('Findings', causes().map(findingEntry)),
-    h('div.two', masterPanel(status, nodes), linksPanel(nodes)),
     listPanel('Services', (status.services ?? []).map(serviceEntry)),
+    listPanel('Findings', stories().map(findingEntry)),
+    firstView() === 'cluster' && !store.document?.tree?.contacts?.length && firstSteps(),
+    h('div.two', masterPanel(status, nodes), linksPanel(nodes)),
     nodesPanel(nodes),
     history && accountPanel(history, status),
   ];

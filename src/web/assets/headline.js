@@ -1,5 +1,6 @@
 // The headline: the gravest of the node's findings and of the states of its checks.
 
+import { isFailing } from './checks.js';
 import { grouped } from './dom.js';
 import { causes, store, subject } from './store.js';
 
@@ -14,8 +15,8 @@ function named(checks, words) {
 
 /** What keeps checks in the state `unknown`. */
 function withoutVerdict() {
-  const unknown = having('unknown'), isFailing = check => check.down_at.length > 0, isJob = check => check.kind === 'beat';
-  return named(unknown.filter(isFailing), 'failing')
+  const unknown = having('unknown'), isSeenDown = check => check.down_at.length > 0, isJob = check => check.kind === 'beat';
+  return named(unknown.filter(isSeenDown), 'failing')
     || named(unknown.filter(check => !isJob(check)), 'not checked at the moment')
     || named(unknown, 'waiting for a beat');
 }
@@ -45,7 +46,11 @@ export function headline() {
     ['unknown', withoutVerdict()],
   ].filter(([, words]) => words);
   const fine = up.length ? ['up', up.length > 1 ? `All ${up.length} checks are up` : named(up, 'up')] : ['paused', 'All checks are paused'];
-  const lesser = [['warning', named(having('warning'), 'up, with a warning')], ['maintenance', named(planned, 'under planned maintenance')]];
+  const lesser = [
+    ['warning', named(store.checks.checks.filter(isFailing), 'failing, not yet confirmed')],
+    ['warning', named(having('warning'), 'up, with a warning')],
+    ['maintenance', named(planned, 'under planned maintenance')],
+  ];
   if (!problems.length) return [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
   // The size of the cluster is no news during an outage.
   return [...withBrief(problems), ...lesser.filter(([state, words]) => state === 'warning' && words), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && ![...ABOUT_TARGETS, 'one-failure'].includes(code)))];

@@ -11,7 +11,7 @@ import { announce, markStale } from './parts.js';
 import { Refusal, repeat, request } from './requests.js';
 import { loadSettings, settingsView } from './settings.js';
 import { accountControls, setupView, signInView } from './sign_in.js';
-import { OUTDATED, isReadOnly, loadReports, navigate, route, store } from './store.js';
+import { OUTDATED, firstView, isReadOnly, loadReports, navigate, route, store } from './store.js';
 
 /** The views that there are now, each with its label. */
 function tabs() {
@@ -61,7 +61,7 @@ function draw() {
   markStale(failure && failureText(store));
   if (!status) return;
   const { view, name } = route(), all = tabs();
-  const chosen = view === 'check' ? 'checks' : Object.hasOwn(all, view) ? view : Object.keys(all)[0];
+  const chosen = view === 'check' ? 'checks' : Object.hasOwn(all, view) ? view : firstView();
   const [[state, text], ...also] = failure ? [['unknown', 'The current state is unknown']] : headline();
   announce(state, text);
   show(byId('also'), furtherLines(also));

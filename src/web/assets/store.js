@@ -68,6 +68,12 @@ export function route() {
   return { view: location.pathname === '/setup' ? 'setup' : location.hash.slice(2) };
 }
 
+/** The view of an address that names none. Without checks, it shows the program that the cluster runs. */
+export function firstView() {
+  const hasOnlyCluster = !store.checks?.checks.length && (isReadOnly || store.status.services?.length > 0);
+  return hasOnlyCluster ? 'cluster' : 'checks';
+}
+
 /** Asks for current reports and draws them; resolves when that is done. */
 export const refresh = () => store.refresh();
 export const redraw = () => dispatchEvent(new Event('redraw'));
@@ -130,7 +136,7 @@ export async function loadReports() {
     view === 'check' ? loadCheck(name) : monitoring && view !== 'cluster' && loadUptime(),
     !isReadOnly && view !== 'check' && store.document?.revision !== store.status.revision && load('document', '/document'),
   ]);
-  if (view === 'cluster' || isReadOnly && !store.checks?.checks.length) {
+  if (view === 'cluster' || firstView() === 'cluster') {
     await Promise.all([load('cluster', '/cluster', 4000), load('history', '/history')]);
   }
 }

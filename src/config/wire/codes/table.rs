@@ -183,6 +183,9 @@ codes! {
         ServiceStopped = "service-stopped":
             "A service no longer runs on this node.",
             "Nothing.";
+        ServiceInterrupted = "service-interrupted":
+            "A service was restarted, stopped or started on another node, which is master.",
+            "If nobody has ordered that, read the history of that node.";
         ServiceFailed = "service-failed" [warning]:
             "A service does not work on this master. Its steps are restarted; after a second \
              failure mastership moves, unless the service has on_fail: alert.",

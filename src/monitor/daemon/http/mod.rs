@@ -101,7 +101,9 @@ impl HttpRoutes for MonitoringRoutes {
             "/probe" => self.blackbox.answer(&self.monitor, request, source),
             "/uptime" => with_view(&|view| uptime::answer(view, history, request, &self.uptime)),
             "/checks" => with_view(&|view| {
-                cached(&self.checks, ONLY_EDITION, &|| json::of(&report::checks(view, history)))
+                cached(&self.checks, ONLY_EDITION, &|| {
+                    json::of(&report::checks(&self.monitor, view))
+                })
             }),
             "/incidents" => with_view(&|view| {
                 let make = || json::of(&report::incidents(view, history, ENDED_MAX));

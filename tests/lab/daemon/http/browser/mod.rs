@@ -113,18 +113,34 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
     play_signed_in("cluster_jobs.mjs", &cluster, "");
 }
 
-#[test]
-fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
-    await_room(weights::BROWSER);
-    // The nodes have the names of those in the README, and a program on their command line too.
+/// Starts three nodes that have the names of those in the README, and `program` on their command
+/// line too. The master is `a`.
+fn running(program: &[&str]) -> Cluster {
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
         for (node, name) in nodes.iter_mut().zip(["a", "b", "c"]) {
             node.name = name.to_owned();
-            node.arguments = ["--", "/bin/sleep", "600"].map(str::to_owned).into();
+            node.arguments = ["--"].iter().chain(program).map(|it| (*it).to_owned()).collect();
         }
     });
     cluster.start();
     cluster.make_master("a");
+    cluster
+}
+
+#[test]
+fn the_pages_open_on_the_program_and_show_failed_tries_and_one_story_for_a_crash() {
+    await_room(weights::BROWSER);
+    let folder = tempfile::tempdir().unwrap();
+    let broken = folder.path().join("broken");
+    let broken = broken.to_str().unwrap();
+    let script = format!("until [ -e {broken} ]; do sleep 0.2; done; exit 3");
+    play_signed_in("program.mjs", &running(&["/bin/sh", "-c", &script]), broken);
+}
+
+#[test]
+fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
+    await_room(weights::BROWSER);
+    let cluster = running(&["/bin/sleep", "600"]);
     let checks = "checks: [{name: job, beat: 1h}]\n";
     let _contact = Shop::with_webhook(&cluster.nodes[0], |_| checks.to_owned());
 

@@ -66,7 +66,7 @@ await play({
   async 'the account tells a handover from a failover, and both from being cut off'() {
     const change = (ms, to, reason) => [ms, 'master-changed', { change: { to }, reason }];
     const second = async (...events) => (await accountOf([change(0, 'alpha', 'announced'), ...events])).at(-1);
-    assert.equal(await second(change(1000, null, 'released'), change(1008, 'bravo')), 'alpha handed over to bravo in 8 ms');
+    assert.equal(await second(change(1000, null, 'released'), change(1008, 'bravo')), 'alpha handed over to bravo, with 8 ms between their terms');
     assert.equal(await second(change(1000, null, 'promise-expired'), [1100, 'won'], change(1300, 'bravo')),
       'Failover from alpha to bravo, which took about 3.8 s');
     assert.equal(await second(change(1000, null, 'promise-expired'), [1100, 'quorum-lost'], change(67e3, 'charlie')),
