@@ -358,16 +358,17 @@ fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
 
     let name = &service.name;
     let node = &roster.node;
-    let repair = match &service.cause {
-        OutageCause::SlowFailure { advice, .. } => advice.clone(),
-        OutageCause::MissingDefinition if service.is_from_command_line => {
-            format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
-        }
-        OutageCause::MissingDefinition => {
-            format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
-        }
-        _ if service.is_from_command_line => format!("read the daemon's log on {node}"),
-        _ => format!("run quorate service test {name} on {node}"),
+    let is_missing = service.cause == OutageCause::MissingDefinition;
+    let repair = if let OutageCause::SlowFailure { advice, .. } = &service.cause {
+        advice.clone()
+    } else if is_missing && service.is_from_command_line {
+        format!("restart quorate serve on {node} with `-- CMD`, or on every node without it")
+    } else if is_missing {
+        format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
+    } else if service.is_from_command_line {
+        format!("read the daemon's log on {node}")
+    } else {
+        format!("run quorate service test {name} on {node}")
     };
     match &roster.next_step {
         Some(next) => format!("{next}. Meanwhile, {repair}"),

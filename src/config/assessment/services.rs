@@ -270,6 +270,12 @@ impl Assessment<'_> {
             return Some(Finding::risk(Code::ServiceDown, message, advice));
         };
 
+        // Between two slow failures, the log of the last one has the cause.
+        let place = match &service.keeps_failing {
+            Some(last) if service.why_not_running().is_none() => &last.node,
+            Some(_) | None => place,
+        };
+
         if self.status.has_maintenance() && service.node.is_some() {
             let advice = match service.why_not_running() {
                 Some(_) => "quorate maintenance off starts it again".to_owned(),

@@ -322,10 +322,10 @@ pub struct ServiceReport {
     pub addresses: Vec<String>,
     /// Why the service has failed, or why it runs nowhere.
     pub reason: Option<String>,
-    /// Why the service is down whatever its state, if it keeps failing some time after each start.
-    /// That ends when it has worked for a minute.
+    /// The last failure, if the service keeps failing some time after each start. It is then down
+    /// whatever its state, until a run has lasted a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keeps_failing: Option<String>,
+    pub keeps_failing: Option<ServiceFailure>,
     /// If this service has stopped in a handover, the services that are still stopping. The state
     /// is `stopping` for the first 90 s of that wait, and then `idle`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -512,7 +512,15 @@ impl ServiceReport {
 
     /// Returns a description of the outage, if the service should be available but is not.
     pub fn outage(&self) -> Option<String> {
-        self.why_not_running().or_else(|| self.keeps_failing.clone())
+        self.why_not_running().or_else(|| self.slow_outage())
+    }
+
+    /// Returns a description of the outage, if the service keeps failing slowly (R305).
+    pub fn slow_outage(&self) -> Option<String> {
+        let ServiceFailure { node, reason, .. } = self.keeps_failing.as_ref()?;
+        Some(format!(
+            "it keeps failing, last on {node}: {reason}; no run has lasted a minute since"
+        ))
     }
 
     /// Returns why the service is neither running nor starting or stopping, although it should be

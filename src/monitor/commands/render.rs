@@ -36,6 +36,10 @@ impl Printable for ChecksReport {
             let states: Vec<&str> = self.checks.iter().map(|it| it.state.as_str()).collect();
             text += &line(&format!("{}; {master} sends the alerts", count_states(&states)), style);
         }
+        let failing = self.checks.iter().filter(|it| it.unconfirmed_failure.is_some()).count();
+        if failing > 0 {
+            text += &line(&format!("{failing} failing, not yet confirmed"), style);
+        }
         for node in &self.isolated {
             text += &line(&format!("{node} reaches no target, so its probes do not count"), style);
         }

@@ -413,14 +413,14 @@ fn outage_cause(service: &ServiceReport, all: &[ServiceReport]) -> OutageCause {
     if let Some(advice) = advice_for_wait(service, all) {
         return OutageCause::SlowHandover { advice };
     }
+    if let (Some(master), Some(last)) = (&service.node, &service.keeps_failing) {
+        let advice = advice_for_failure(service, &last.node);
+        return OutageCause::SlowFailure { master: master.as_str().into(), advice };
+    }
 
     let is_missing = service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing));
 
     match &service.node {
-        Some(master) if service.keeps_failing.is_some() => OutageCause::SlowFailure {
-            master: master.as_str().into(),
-            advice: advice_for_failure(service, master),
-        },
         Some(master) if service.state == ServiceState::Failed => {
             OutageCause::Failure { master: master.as_str().into() }
         }

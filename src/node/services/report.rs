@@ -163,7 +163,7 @@ impl RecordView<'_> {
             since: master.since(state),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
-            keeps_failing: if is_stopped { None } else { self.slow_outage(name) },
+            keeps_failing: if is_stopped { None } else { self.last_slow_failure(name) },
             waits_for: waits_for.into_iter().map(str::to_owned).collect(),
             pending: is_new_to_master && (wanted.is_some() || is_undefined),
             wanted,
@@ -173,13 +173,15 @@ impl RecordView<'_> {
         }
     }
 
-    /// Describes the outage of the service `name`, if it keeps failing slowly (R305).
-    fn slow_outage(&self, name: &str) -> Option<String> {
+    /// Returns the last failure of the service `name`, if it keeps failing slowly (R305).
+    fn last_slow_failure(&self, name: &str) -> Option<ServiceFailure> {
         let chain = self.record.failing.get(name).filter(|it| it.is_outage)?;
-        Some(format!(
-            "it keeps failing, and has not worked for a minute; last on {}: {}",
-            chain.node, chain.reason
-        ))
+        Some(ServiceFailure {
+            node: chain.node.clone(),
+            service: name.to_owned(),
+            step: None,
+            reason: chain.reason.clone(),
+        })
     }
 
     /// Finds the master's entry for the service `name`.

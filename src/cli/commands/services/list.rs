@@ -138,7 +138,7 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
         remarks.push(reason.clone());
     }
 
-    remarks.extend(service.keeps_failing.clone());
+    remarks.extend(service.slow_outage());
     remarks.extend(obstacles);
     remarks.extend(service.warnings.iter().cloned());
     remarks

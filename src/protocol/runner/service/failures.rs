@@ -190,7 +190,8 @@ impl ServiceRun {
         }
 
         let is_quiet = self.quiet_minute_end().is_some_and(|end| now.may_have_reached(end));
-        self.has_worked_for_a_minute = is_quiet && self.is_master();
+        // `works_since` outlasts a failure during maintenance, which is recorded only afterwards.
+        self.has_worked_for_a_minute = is_quiet && self.is_master() && self.works();
         if is_quiet {
             self.slow_failures = None;
         }

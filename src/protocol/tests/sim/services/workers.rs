@@ -475,6 +475,21 @@ fn a_worker_that_fails_slowly_everywhere_is_down_until_it_has_worked_for_a_minut
 
 /// R305
 #[test]
+fn a_worker_that_is_left_down_during_maintenance_has_not_worked_for_a_minute() {
+    for seed in SEEDS {
+        let mut scene = Scene::new(seed, QUICK, QUICK);
+        scene.edit_worker(|web| web.moves_on_failure = false);
+        let mut record = WorkerRecord::default();
+        assert!(!record.watch(&mut scene, 80, &[0, 1, 2], 20).is_empty(), "seed {seed}");
+
+        scene.toggle_maintenance();
+        assert_eq!(record.watch(&mut scene, 120, &[0, 1, 2], 20).len(), 120, "seed {seed}");
+        assert_eq!(record.worker_age, 0, "seed {seed}");
+    }
+}
+
+/// R305
+#[test]
 fn a_worker_that_works_on_the_next_node_or_for_a_minute_is_never_down() {
     for seed in SEEDS {
         let mut scene = Scene::new(seed, QUICK, QUICK);
