@@ -92,8 +92,7 @@ pub(crate) struct Beats {
     /// of all nodes.
     follows_vacancy: bool,
     /// Whether all voters run a release that supports [`SubjectState::beat_bound`], the latest time
-    /// at which a job may have sent an unrecorded heartbeat. `None` if their releases are not
-    /// known.
+    /// at which a job may have sent an unrecorded heartbeat.
     knows_bounds: bool,
 }
 

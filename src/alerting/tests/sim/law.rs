@@ -113,6 +113,8 @@ struct Run {
     /// unreachable when the uplink really fails, but not when only the host that the uplink check
     /// probes is down.
     behind_gateway: [bool; CONTACTS],
+    /// The second and the term of the job's last heartbeat.
+    last_beat: Option<(u64, u64)>,
     counts: Counts,
 }
 
@@ -180,7 +182,8 @@ impl Run {
 
         let behind_gateway = [true, rng.bits().is_multiple_of(2)];
         let truths = vec![Truth { next_change: 15, ..Truth::default() }; TARGETS];
-        let mut run = Self { rng, world, truths, behind_gateway, counts: Counts::default() };
+        let mut run =
+            Self { rng, world, truths, behind_gateway, last_beat: None, counts: Counts::default() };
 
         if run.below(8) == 0 {
             // In some runs, two of the three nodes get an error page from the shop from the very
@@ -274,8 +277,13 @@ impl Run {
     /// Sends the job's heartbeat every 10 s while the job is healthy, and at once when it recovers.
     fn run_job(&mut self) {
         let has_failed = self.truths[JOB].failing_since.is_some();
-        if !self.is_failing(JOB) && (has_failed || self.world.second.is_multiple_of(10)) {
+        let World { second, term, .. } = self.world;
+        // A master confirms a beat only after its commit, which takes a second. If the master is
+        // replaced meanwhile, the job repeats the beat, as with the manual's `curl --retry`.
+        let is_unconfirmed = self.last_beat.is_some_and(|(at, of)| at + 1 == second && of != term);
+        if !self.is_failing(JOB) && (has_failed || is_unconfirmed || second.is_multiple_of(10)) {
             self.world.command(MonitorCommand::Beat { check: check_name(JOB), failure: None });
+            self.last_beat = Some((second, term));
         }
     }
 
