@@ -280,10 +280,16 @@ fn parse(args: &mut Args) -> Parsed {
         // The check is already saved at this point. So if probing it fails, only print a note, and
         // still exit with success.
         if saves_check && exit == Exit::Done {
-            let mut outcome = warn_of_port(&paths.socket, &final_name, console);
-            if is_probed && outcome.is_ok() {
-                outcome = probe(&paths.socket, &final_name, console);
-            }
+            let outcome = committed(&paths.socket).and_then(|document| {
+                let Some(saved) = settings::parse(&document.body).map_err(invalid)? else {
+                    return Ok(());
+                };
+                warn_of_port(&saved, &final_name, console);
+                if is_probed {
+                    probe(&paths.socket, &document.body, &saved, &final_name, console)?;
+                }
+                Ok(())
+            });
             if let Err(Failure { message, .. }) = outcome {
                 let again = format!("quorate check test {final_name}");
                 console.note(&format!(
@@ -485,27 +491,25 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
 }
 
 /// Prints a warning if the probes of the check `name` can harm its target.
-fn warn_of_port(
-    socket: &ResolvedPath,
-    name: &str,
-    console: &mut Console<'_>,
-) -> Result<(), Failure> {
-    let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
-    if let Some(check) = settings.as_ref().and_then(|all| all.check(name))
+fn warn_of_port(settings: &Monitoring, name: &str, console: &mut Console<'_>) {
+    if let Some(check) = settings.check(name)
         && check.kind() == "tcp"
         && let Some(warning) = settings::checks::port_warning(&check.target())
     {
         console.note(&format!("warning: {warning}"));
     }
-    Ok(())
 }
 
 /// Probes a check that was just saved, and prints the result of each node. Paused checks and beat
 /// checks are not probed. Also prints hints about likely mistakes in the settings.
-fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
-    let document = committed(socket)?.body;
-    let settings = settings::parse(&document).map_err(invalid)?;
-    let policy = settings.as_ref().and_then(|all| all.config.checks.get(name));
+fn probe(
+    socket: &ResolvedPath,
+    document: &str,
+    settings: &Monitoring,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Failure> {
+    let policy = settings.config.checks.get(name);
     if let Some(schedule) = policy.and_then(|it| it.beat.schedule.as_ref())
         && schedule.zone == "UTC"
         && !is_in_utc()
@@ -516,9 +520,8 @@ fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result
         );
     }
 
-    let Some(settings) = settings else { return Ok(()) };
     let has_probe = settings.check(name).is_some_and(|it| it.probe.is_some());
-    let is_active = settings.config.checks.get(name).is_some_and(|it| !it.is_paused);
+    let is_active = policy.is_some_and(|it| !it.is_paused);
     if !has_probe || !is_active {
         return Ok(());
     }
@@ -526,10 +529,10 @@ fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result
     let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
     results.print(Format::Text, console)?;
 
-    if let Some(command) = super::probe::proposal_of_nodes(&settings, &results) {
+    if let Some(command) = super::probe::proposal_of_nodes(settings, &results) {
         console.note("only some nodes reach the target. If the others are not meant to, run:");
         console.note(&format!("  {command}"));
-    } else if let Some(witness) = outvoted_witness(&document, &settings, &results)? {
+    } else if let Some(witness) = outvoted_witness(document, settings, &results)? {
         console.note(&format!(
             "note: a failure that only {witness} sees causes no alert. If that is your view from \
              outside, run:"

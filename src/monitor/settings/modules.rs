@@ -136,10 +136,13 @@ fn select_site(probe: &mut Probe, hostname: &str) -> Result<(), String> {
         }
         _ => return Ok(()),
     };
-    let site = Url::parse(&format!("http://{hostname}"))
-        .ok()
-        .filter(|_| HostPort::parse(hostname, Some(UNUSED_PORT)).is_ok())
-        .ok_or("invalid hostname: expected HOST or HOST:PORT")?;
+
+    // The parser for URLs alone would also accept a path or a login.
+    let invalid = "invalid hostname: expected HOST or HOST:PORT";
+    if HostPort::parse(hostname, Some(UNUSED_PORT)).is_err() {
+        return Err(invalid.to_owned());
+    }
+    let site = Url::parse(&format!("http://{hostname}")).map_err(|_| invalid)?;
 
     if has_secret(probe) {
         let own_site = match host_header(probe) {

@@ -8,7 +8,7 @@ use quorate_config::wire::services::{LocalService, ServiceRecord, ServiceState};
 use crate::events::DaemonEvent;
 
 /// Returns the events for the change from the record `old` to `new`, as seen on the node `me`.
-pub(crate) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<DaemonEvent> {
+pub(super) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<DaemonEvent> {
     let mut events = changed_definitions(old, new);
 
     // A node has events about its own services, and a change of master explains the first start.
@@ -48,8 +48,8 @@ fn changed_definitions(old: &ServiceRecord, record: &ServiceRecord) -> Vec<Daemo
     let mut events = Vec::new();
     for (name, wanted) in &record.wanted {
         let place = wanted.changed_on.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
-        let change = match (old.wanted.get(name).and_then(|it| it.digest.as_ref()), &wanted.digest)
-        {
+        let known = old.wanted.get(name).and_then(|it| it.digest.as_ref());
+        let change = match (known, &wanted.digest) {
             (None, Some(new)) if new == COMMAND_LINE => {
                 format!("added{place}, by the command line")
             }

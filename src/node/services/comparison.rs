@@ -64,10 +64,12 @@ pub(super) fn run(services: &Services) {
         let committed = services.driver.committed();
         let name = services.driver.name();
         let recorded = cache.read(&committed, SERVICE_RECORD);
-        for event in changes::events(&known, recorded, name.as_str()) {
-            services.driver.report_event(event);
+        if known != *recorded {
+            for event in changes::events(&known, recorded, name.as_str()) {
+                services.driver.report_event(event);
+            }
+            known.clone_from(recorded);
         }
-        known.clone_from(recorded);
 
         // A service's `position` command measures how recent a node's data is. Tell the election
         // whether the service with that command has been removed.

@@ -48,6 +48,7 @@ use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::FailedRun;
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
+use crate::runner::short_runs::LONG_RUN;
 use crate::runner::slow_failures::{SLOW_RUN, SlowFailures};
 use crate::state::selection::placement::outages::RECOVERED_AFTER;
 
@@ -202,7 +203,7 @@ impl ServiceRun {
     pub(super) fn quiet_minute_end(&self) -> Option<Moment> {
         let began =
             if self.is_master() { self.works_since? } else { self.slow_failures.as_ref()?.1 };
-        Some(began.after(RECOVERED_AFTER))
+        Some(began.after(LONG_RUN))
     }
 
     /// Updates the failure state of a service that currently works on this master.

@@ -143,7 +143,7 @@ pub(super) struct ServiceRun {
     is_on_trial: bool,
     /// Since when the currently running steps have been working on this master.
     works_since: Option<Moment>,
-    /// Whether `works_since` lay `RECOVERED_AFTER` in the past in the latest round.
+    /// Whether `works_since` lay `LONG_RUN` in the past in the latest round, and the service worked.
     has_worked_for_a_minute: bool,
     /// The recent slow failures as master, and the time of the last one (R305).
     slow_failures: Option<(SlowFailures, Moment)>,
