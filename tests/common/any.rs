@@ -19,8 +19,8 @@ use quorate_protocol::message::{
     VoteRequest, VoterDecision,
 };
 use quorate_protocol::outlook::{
-    ExitRule, MasterPosition, MovedByHand, NextStep, OutageReport, Outlook, PendingFailback,
-    SampleReport, SampleState, UnhelpfulMoves,
+    ExitRule, KnownLoss, MasterPosition, MovedByHand, NextStep, OutageReport, Outlook,
+    PendingFailback, SampleReport, SampleState, UnhelpfulMoves,
 };
 use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
@@ -267,6 +267,7 @@ impl<'a> Any<'a> {
             sample: self.is_so().then_some(sample),
             survey: self.is_so().then_some(survey),
             last_master: self.is_so().then_some(last_master),
+            loss: self.is_so().then(|| KnownLoss(self.number())),
             is_exiting: self.is_so(),
             exit_rule: self.is_so().then_some(ExitRule::Wait),
             unfitness: match self.pick(4) {

@@ -14,6 +14,7 @@ use quorate_protocol::effects::{
 };
 use quorate_protocol::membership::ChangeRefusal;
 use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
+use quorate_protocol::outlook::KnownLoss;
 use quorate_protocol::types::{Position, Term};
 use quorate_system::failure::Exit;
 
@@ -45,6 +46,7 @@ fn events() -> Vec<Event> {
             Event::ElectionFailed { term: TERM, refusals: Vec::new(), silent: Vec::new() },
         Event::Compared { .. } =>
             Event::Compared { term: TERM, positions: Vec::new(), last_master: None },
+        Event::TookOverBehind(_) => Event::TookOverBehind(KnownLoss(1)),
         Event::Won { .. } => Event::Won { term: TERM },
         Event::Elected { .. } =>
             Event::Elected { term: TERM, election_timing: ElectionTiming::default() },

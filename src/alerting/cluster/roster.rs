@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use quorate_protocol::outlook::KnownLoss;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
@@ -36,6 +37,8 @@ pub struct ClusterSample {
     /// The node that holds the master lease. It evaluates checks and sends alerts even while it is
     /// not allowed to run services.
     pub lease_holder: Option<Name>,
+    /// If this node is the master, the data that it is known to have lacked at its start.
+    pub loss: Option<KnownLoss>,
     pub unsupported: UnsupportedFeatures,
     /// Whether this node has learned that it was removed from the cluster.
     pub is_removed: bool,
@@ -144,6 +147,7 @@ pub struct Roster {
     /// All voters except this node.
     pub voters: Vec<KnownVoter>,
     pub(crate) master: Option<Name>,
+    pub(crate) loss: Option<KnownLoss>,
     pub(crate) unsupported: UnsupportedFeatures,
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
@@ -180,6 +184,7 @@ impl Roster {
     pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
         self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
         self.master = sample.master;
+        self.loss = sample.loss;
         self.unsupported = sample.unsupported;
         self.is_removed = sample.is_removed;
         self.holders = sample.holders;

@@ -33,6 +33,8 @@ pub(crate) struct VoterTracker {
     took_over: LocalTime,
     /// Whether `note_vacancy` has handled the period without a master before this takeover.
     has_noted_vacancy: bool,
+    /// Whether the takeover has been reported with the data that this master lacked.
+    has_reported_loss: bool,
     blackout: BlackoutCheck,
 }
 
@@ -60,6 +62,7 @@ impl VoterTracker {
             roster: Roster::default(),
             took_over: now.local,
             has_noted_vacancy: false,
+            has_reported_loss: false,
             blackout: BlackoutCheck::BeforeFirstStep,
         }
     }
@@ -353,18 +356,12 @@ impl VoterTracker {
         }
     }
 
-    /// Reports a change of master. The incident is created in the ended state, because the failover
-    /// is already complete.
-    fn report_failover(
-        &self,
-        record: &mut Record,
-        config: &MonitorConfig,
-        windows: &BTreeSet<Name>,
-        now: Now,
-    ) {
-        if !config.watch.reports_failovers || !record.watch.is_active {
-            record.watch.master = None;
-            return;
+    /// Returns the previous master if this node has just taken over, and cluster.yaml asks for an
+    /// alert about each change of master.
+    fn replace_master(&self, watch: &mut WatchRecord, config: &MonitorConfig) -> Option<Name> {
+        if !config.watch.reports_failovers || !watch.is_active {
+            watch.master = None;
+            return None;
         }
 
         // A node may hold the lease and still be unable to run services. Report the failover only
@@ -372,23 +369,51 @@ impl VoterTracker {
         // the name of the previous master.
         let node = &self.roster.node;
         if self.roster.master.as_ref() != Some(node) {
-            return;
+            return None;
         }
-        let Some(old) = record.watch.master.replace(node.clone()) else { return };
-        if old == *node || !keeps(MonitorRule::Failovers) {
+        let old = watch.master.replace(node.clone())?;
+        (old != *node && keeps(MonitorRule::Failovers)).then_some(old)
+    }
+
+    /// Reports a change of master, if cluster.yaml asks for that or data was lost (R306). The
+    /// incident is created in the ended state, because the failover is already complete.
+    fn report_failover(
+        &mut self,
+        record: &mut Record,
+        config: &MonitorConfig,
+        windows: &BTreeSet<Name>,
+        now: Now,
+    ) {
+        let replaced = self.replace_master(&mut record.watch, config);
+        let is_watched = record.watch.is_active && config.watch.covers_cluster();
+        let loss = if is_watched && !self.has_reported_loss { self.roster.loss } else { None };
+        if replaced.is_none() && loss.is_none() {
             return;
         }
 
         let is_silenced = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
-        let remark = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
-        let reason = format!("{node} took over from {old}{remark}");
+        let mut reason = format!("{} took over", self.roster.node);
+        if let Some(old) = replaced {
+            let remark = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
+            reason += &format!(" from {old}{remark}");
+        }
+        if let Some(loss) = loss {
+            reason += &format!("; {loss}");
+            self.has_reported_loss = true;
+        }
 
         let incident = record.begin_incident(Subject::Failover, reason.into(), now.wall);
         let (vacant_since, _) = self.roster.vacancy(self.took_over);
         incident.since = vacant_since.map_or(now.wall, |it| now.wall_at(it));
         incident.ended = Some(now.wall);
 
-        if !is_silenced && !self.roster.is_in_maintenance {
+        if loss.is_some() {
+            // A loss remains, so neither planned work nor a contact's `after` makes it irrelevant.
+            for name in config.watch.notify.iter().filter(|it| config.active_contact(it).is_some())
+            {
+                incident.add_recipient(name, now.wall);
+            }
+        } else if !is_silenced && !self.roster.is_in_maintenance {
             incident.add_recipients_of_ended(config, now.wall);
         }
     }

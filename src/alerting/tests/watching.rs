@@ -10,6 +10,8 @@ mod reminders;
 
 use std::time::Duration;
 
+use quorate_protocol::outlook::KnownLoss;
+
 use super::{NOTHING, check, contact, shows};
 use crate::cluster::blackout::Downtime;
 use crate::cluster::findings::FindingSample;
@@ -1329,4 +1331,24 @@ fn two_causes_that_begin_together_on_one_node_are_both_named() {
     world.watchers[2].findings = [unready(2, "no stream"), unready(2, "a kept copy")].concat();
     assert_eq!(world.notices_during(90), ["finding unready of web down"]);
     assert_eq!(&*world.received_notices[0].incident.reason, "n2: no stream; n2: a kept copy");
+}
+
+/// R306
+#[test]
+fn a_failover_with_a_known_loss_is_told_once_whether_or_not_failovers_are_watched() {
+    for reports_failovers in [false, true] {
+        let mut config = config(3, 0);
+        config.watch.reports_failovers = reports_failovers;
+        let mut world = settled(config);
+        world.watchers[1].loss = Some(KnownLoss(4200));
+
+        world.elect(1);
+        assert_eq!(world.notices_during(100), ["master down", "master up"]);
+        let from = if reports_failovers { " from n0" } else { "" };
+        let loss = "at least 4200 behind the old one, and lacks any writes in between";
+        assert_eq!(world.last_reason(), format!("n1 took over{from}; the new master is {loss}"));
+
+        world.elect(2);
+        assert_eq!(world.notices_during(100).is_empty(), !reports_failovers);
+    }
 }

@@ -159,7 +159,7 @@ pub fn table(node: &str, periods: &[ReignReport], style: Style) -> String {
     lines.fold(style.paint(Tone::Quiet, &head), |text, line| format!("{text}{line}\n"))
 }
 
-/// Renders one period as a row of the table.
+/// Renders one period as a row of the table, with a known loss below it.
 fn line(period: &ReignReport, style: Style) -> String {
     // The first 19 characters of the timestamp are the date and the time in whole seconds.
     let from: String = period.from.chars().take(19).collect::<String>().replace('T', " ");
@@ -174,9 +174,10 @@ fn line(period: &ReignReport, style: Style) -> String {
     let ended = period.ended.as_deref().unwrap_or("ongoing");
 
     let text = row(style, [&from, &lasted, who, &term, ended]);
-    match tone {
-        Some(tone) => style.paint(tone, &text),
-        None => text,
+    match (tone, &period.loss) {
+        (Some(tone), _) => style.paint(tone, &text),
+        (None, Some(loss)) => format!("{text}\n  {}", style.paint(Tone::Warn, loss)),
+        (None, None) => text,
     }
 }
 

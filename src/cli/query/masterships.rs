@@ -16,6 +16,7 @@
 //!   node noticed.
 //! - If this daemon was killed, the time after its last event or disk write counts as not watched.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_config::wire::codes::Code;
@@ -99,6 +100,8 @@ struct MastershipBuilder {
     is_open: bool,
     /// The time of the latest event that was added.
     last_event: Option<Instant>,
+    /// The known losses by term. The event may come before or after the change of master.
+    losses: BTreeMap<u64, String>,
 }
 
 /// Returns the periods that `events` describe, oldest first. The last period lasts until `end`, or
@@ -142,7 +145,11 @@ impl MastershipBuilder {
         {
             period.report.lasted_ms = now.since(&period.start);
         }
-        self.periods.into_iter().map(|period| period.report).collect()
+        let report = |Period { report, .. }| ReignReport {
+            loss: report.term.and_then(|term| self.losses.remove(&term)),
+            ..report
+        };
+        self.periods.into_iter().map(report).collect()
     }
 
     fn instant(&self, time: &str, uptime_ms: u64) -> Instant {
@@ -163,6 +170,9 @@ impl MastershipBuilder {
                 let at = self.instant(&event.time, event.uptime_ms);
                 self.close(&at, Code::DaemonStopped.name());
                 self.open(NOT_WATCHED, at, Code::DaemonStopped.name());
+            }
+            Some(Code::DataLost) => {
+                self.losses.insert(event.term, event.message.clone());
             }
             _ => self.change(event),
         }
@@ -292,6 +302,7 @@ impl MastershipBuilder {
             exact: true,
             began: began.to_owned(),
             ended: None,
+            loss: None,
         };
         self.periods.push(Period { report, start: at });
         self.is_open = true;

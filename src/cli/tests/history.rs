@@ -238,6 +238,17 @@ fn the_history_is_printed_from_oldest_to_newest() {
 }
 
 #[test]
+fn a_known_loss_stands_below_the_master_of_its_term() {
+    let mut events = failover();
+    let message = "the new master lacks data".to_owned();
+    events.insert(4, EventReport { term: 4, message, ..at("data-lost", 62_700) });
+
+    let text = table("bravo", &periods(&events, None), Style::PLAIN);
+    assert!(text.ends_with("4  ongoing\n  the new master lacks data\n"), "{text}");
+    assert_eq!(text.matches("lacks").count(), 1);
+}
+
+#[test]
 fn the_history_is_requested_from_the_daemon_and_damaged_lines_are_reported() {
     let test_node = TestNode::new();
     let mut answers: Vec<_> = failover().into_iter().map(Box::new).map(Response::Event).collect();

@@ -142,4 +142,7 @@ pub struct ReignReport {
     pub began: String,
     /// The code of the reason why the period ended, or null if it has not ended.
     pub ended: Option<String>,
+    /// The data that this master is known to have lacked when it took over. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<String>,
 }

@@ -169,6 +169,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
         lease_holder: lease_holder.map(name),
+        loss: status.loss,
         unsupported: UnsupportedFeatures {
             cluster_incidents: level < FeatureLevel::RECORDS,
             warnings: level < FeatureLevel::WARNINGS,

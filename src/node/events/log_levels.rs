@@ -96,6 +96,7 @@ impl LogLevels {
             }
 
             Event::Compared { .. }
+            | Event::TookOverBehind(_)
             | Event::HearingChanged { .. }
             | Event::HandoverBegun { .. }
             | Event::HandoverCalledOff { .. }

@@ -17,7 +17,7 @@ use core::time::Duration;
 
 use crate::data::durable::{Document, Durable};
 use crate::data::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
-use crate::data::outlook::MasterPosition;
+use crate::data::outlook::{KnownLoss, MasterPosition};
 use crate::data::types::{Moment, NodeId, Position, RequestId, Term, Words};
 use crate::data::undo::UndoReport;
 
@@ -328,6 +328,8 @@ pub enum Event {
         /// was checked.
         last_master: Option<MasterPosition>,
     },
+    /// The master, which may be this node, began with older data than its predecessor had (R306).
+    TookOverBehind(KnownLoss),
     /// This node has won the election for `term`, but has not started its services yet.
     Won { term: Term },
     /// This node begins to run the services as master.

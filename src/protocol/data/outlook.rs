@@ -9,6 +9,8 @@
 //! Promises and leases do not depend on the outlook.
 
 use alloc::collections::BTreeSet;
+use alloc::format;
+use core::fmt;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +18,14 @@ use serde::{Deserialize, Serialize};
 use crate::data::encoding;
 use crate::data::fitness::{Doubt, Unfitness};
 use crate::data::types::{Label, Moment, NodeId, Term};
+
+/// The largest increase of the data position that counts as normal growth.
+///
+/// The documented `position` commands put the database's epoch or timeline in the high bits. A
+/// larger jump therefore means that a replica was promoted, and has started a new epoch. The new
+/// position is written to disk at once. If a restart brought back the old one, a replica with data
+/// from the old epoch could seem up to date.
+pub(crate) const GROWTH_MAX: u64 = 1 << 40;
 
 /// The part of a node's reported state that affects the choice of the next master.
 ///
@@ -50,6 +60,9 @@ pub struct Outlook {
     /// set (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
+    /// What the sender lacked when it took over. Only the active master sends this (R306).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<KnownLoss>,
     /// Whether the sender's daemon is about to exit, other than for an immediate restart (R168).
     #[serde(default, rename = "exiting", skip_serializing_if = "encoding::is_false")]
     pub is_exiting: bool,
@@ -197,6 +210,21 @@ pub struct MasterPosition {
     pub term: Term,
     /// The result of the master's `position` command.
     pub value: u64,
+}
+
+/// By how much a new master's position is below the last one of its predecessor (R306).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct KnownLoss(pub u64);
+
+impl fmt::Display for KnownLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A difference between two epochs is no amount of data.
+        let distance = if self.0 > GROWTH_MAX { "far" } else { &format!("at least {}", self.0) };
+        write!(
+            f,
+            "the new master is {distance} behind the old one, and lacks any writes in between"
+        )
+    }
 }
 
 /// A change of master that an operator requested.

@@ -10,7 +10,7 @@ use core::time::Duration;
 use crate::data::effects::{Fitness, StopReason};
 use crate::data::fitness::Suitability;
 use crate::data::membership::{MemberRole, Policy, Unheard};
-use crate::data::outlook::{NextStep, PendingFailback};
+use crate::data::outlook::{KnownLoss, NextStep, PendingFailback};
 use crate::data::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
 use crate::data::undo::{ReleasedTerm, UndoState};
 
@@ -243,6 +243,8 @@ pub struct Status {
     pub blockers: Vec<FailoverBlocker>,
     /// Whether cluster.yaml limits how far the data of a successor may lag.
     pub has_lag_limit: bool,
+    /// If this node is the master, the data that it is known to have lacked at its start (R306).
+    pub loss: Option<KnownLoss>,
     /// The policy for choosing the master, from the committed cluster.yaml.
     pub policy: Policy,
     /// Whether mastership moves automatically, according to the committed cluster.yaml.

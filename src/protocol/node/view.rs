@@ -78,6 +78,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         peers: state.known_members().iter().map(|member| peer(state, member, now)).collect(),
         blockers: blockers(node, now),
         has_lag_limit: state.lag_limit().is_some(),
+        loss: state.own_loss(),
         policy: config.election.policy,
         moves_by_itself: config.moves_by_itself() && durable.accepted.config.moves_by_itself(),
         suspension: state.is_suspended().then(|| suspension(node, now)),

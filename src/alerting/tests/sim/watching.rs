@@ -9,6 +9,8 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::outlook::KnownLoss;
+
 pub(crate) use super::world::node_name;
 use super::world::{self, World};
 use crate::cluster::findings::{FindingSample, FindingsSample};
@@ -35,6 +37,8 @@ pub(crate) struct Watcher {
     /// Whether the node is recorded as a former master that has not cleaned up yet, and may
     /// therefore still hold resources such as an IP address.
     pub(crate) is_holder: bool,
+    /// The data that this node lacks as master.
+    pub(crate) loss: Option<KnownLoss>,
     /// The problems found on this node. All nodes on the same side can see them.
     pub(crate) findings: Vec<FindingSample>,
     /// The nodes whose last hello to this daemon, since its start, named an old release.
@@ -232,6 +236,7 @@ impl WatchedWorld {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             lease_holder: master.clone(),
             master: if self.has_caretaker { None } else { master },
+            loss: self.watchers[node].loss.filter(|_| self.master_node() == Some(node)),
             unsupported: UnsupportedFeatures {
                 cluster_incidents: knows_old_node,
                 warnings: knows_old_node,

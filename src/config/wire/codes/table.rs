@@ -48,6 +48,10 @@ codes! {
              0.6, or the `position` command failed or took more than 2 s.",
             "Nothing, unless a command failed or was slow: the choice may then have missed newer \
              data. Make the command answer quickly, also while no primary runs.";
+        DataLost = "data-lost" [warning]:
+            "The new master began with a lower position than its predecessor had reported. With Redis \
+             and PostgreSQL, the difference is in bytes, and includes the servers' own traffic.",
+            "Find out which writes are missing. To lose less, lower max_lag_on_failover.";
         Won = "won":
             "This node has the votes of a majority. It does not act as master before its lease is \
              confirmed.",

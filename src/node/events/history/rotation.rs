@@ -73,7 +73,10 @@ fn last_within<'a>(lines: &'a [&'a [u8]], room: usize) -> &'a [&'a [u8]] {
 fn is_about_masters(line: &[u8]) -> bool {
     let Some(event) = event_of(line) else { return false };
     event.change.is_some()
-        || matches!(Code::find(&event.code), Some(Code::DaemonStarted | Code::DaemonStopped))
+        || matches!(
+            Code::find(&event.code),
+            Some(Code::DaemonStarted | Code::DaemonStopped | Code::DataLost)
+        )
 }
 
 /// Reads the history file `name`. A missing file counts as empty.

@@ -205,6 +205,7 @@ impl NodeState {
             sample: self.sample_report(now),
             survey: self.sampler.open_survey(),
             last_master: self.last_master.known.clone(),
+            loss: self.own_loss(),
             is_exiting: self.departure.announced.is_some(),
             exit_rule: self.exit_rule(now),
             unfitness: self.reported_unfitness(),

@@ -13,10 +13,11 @@
 
 use core::time::Duration;
 
+use crate::data::effects::Event;
 use crate::data::membership::Member;
 use crate::data::message::{HandoverRefusal, PeerState};
-use crate::data::outlook::MasterPosition;
-use crate::data::types::{Moment, NodeId};
+use crate::data::outlook::{GROWTH_MAX, KnownLoss, MasterPosition};
+use crate::data::types::{Moment, NodeId, Term};
 #[cfg(test)]
 use crate::mutant;
 use crate::mutant::Rule;
@@ -28,13 +29,6 @@ use crate::state::vote;
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
 /// The interval at which the master's position is written to disk while it grows normally.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
-/// The largest increase of the data position that counts as normal growth.
-///
-/// The documented `position` commands put the database's epoch or timeline in the high bits. A
-/// larger jump therefore means that a replica was promoted, and has started a new epoch. The new
-/// position is written to disk at once. If a restart brought back the old one, a replica with data
-/// from the old epoch could seem up to date.
-const GROWTH_MAX: u64 = 1 << 40;
 
 /// The last known data position of the most recent master. Empty if `max_lag_on_failover` is not
 /// set, or if the service that defined the `position` command has been removed.
@@ -43,12 +37,15 @@ const GROWTH_MAX: u64 = 1 << 40;
 /// |---|---|---|
 /// | `known` | `watch_last_master` | this node is the active master, or was the last one |
 /// | `known` | `on_peer_last_master` | a voter reports a newer position |
+/// | `loss` | `watch_loss` | this node begins to act, or its master reports a loss |
 /// | the other three | `store_last_master` | a write to disk is due or urgent |
 /// | all | `watch_last_master` | cleared while the limit or the service is missing |
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct LastMaster {
     /// The newest position of the last master that this process knows.
     pub(crate) known: Option<MasterPosition>,
+    /// The last loss that this process has reported, and the term of the master that had it.
+    loss: Option<(Term, KnownLoss)>,
     /// The last master's position as it is stored on disk for the next daemon process.
     pub(crate) stored: Option<MasterPosition>,
     /// When `stored` was last updated, or `None` if this process has not updated it yet.
@@ -241,6 +238,8 @@ impl NodeState {
             return;
         }
 
+        self.watch_loss(now);
+
         let own = self.freshness();
         let term = self.term();
         let known = &mut self.last_master.known;
@@ -260,9 +259,38 @@ impl NodeState {
         self.store_last_master(now);
     }
 
+    /// Returns what this node lacked when it took over, if it is the active master (R306).
+    pub(crate) fn own_loss(&self) -> Option<KnownLoss> {
+        let (term, loss) = self.last_master.loss?;
+        (self.safety.activity.is_acting() && term == self.term()).then_some(loss)
+    }
+
+    /// Reports once what the master of this term lacks (R306).
+    fn watch_loss(&mut self, now: Moment) {
+        let loss = if self.safety.activity.is_acting() {
+            self.loss_at_takeover()
+        } else {
+            let master = self.follows(now).and_then(|master| self.peers.get(&master));
+            master.and_then(|it| it.presence.outlook.as_ref()?.loss)
+        };
+
+        let Some(loss) = loss else { return };
+        let report = (self.term(), loss);
+        if self.last_master.loss.replace(report) != Some(report) {
+            self.event(Event::TookOverBehind(loss));
+        }
+    }
+
+    /// Compares this master's position with its predecessor's, until its own has replaced that.
+    fn loss_at_takeover(&self) -> Option<KnownLoss> {
+        let last = self.last_master.known.as_ref().filter(|last| last.master != self.me)?;
+        let difference = last.value.saturating_sub(self.fitness.freshness?);
+        (difference > 0).then_some(KnownLoss(difference))
+    }
+
     /// Schedules the last master's position for writing to disk, if a write is due.
     fn store_last_master(&mut self, now: Moment) {
-        let LastMaster { known, stored, stored_at, urgently_stored_at } = &self.last_master;
+        let LastMaster { known, stored, stored_at, urgently_stored_at, .. } = &self.last_master;
         if known == stored {
             return;
         }

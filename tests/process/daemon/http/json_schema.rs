@@ -17,6 +17,7 @@ use crate::support::schema::{Validator, schema, validate_lines};
 /// (`Definition.field`) or a whole definition, and the situation in which it would have a value.
 const NOT_COVERED: &[(&str, &str)] = &[
     ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
+    ("Reign.loss", "after a failover that has lost data: the tests of the history read it"),
     ("Document.revoked", "after a revocation"),
     ("Finding.failure", "while a service has failed"),
     ("ServiceFailure", "while a service has failed"),
