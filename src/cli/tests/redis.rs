@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::commands::redis::absence::{AbsenceWatch, ReplicaLinks, Stream};
 use crate::commands::redis::client::{RedisError, read_reply};
 use crate::commands::redis::dataset::{Dataset, EpochMark, ServerInfo};
 use crate::commands::redis::promotion::{self, Obstacle, Verdict};
@@ -203,4 +204,76 @@ fn a_reply_counts_only_if_it_is_complete() {
 fn a_huge_value_is_truncated() {
     let reply = format!("*1\r\n$3000000\r\n{}\r\n", "x".repeat(3_000_000));
     assert_eq!(read_reply(&mut reply.as_bytes()).unwrap().len(), 1 << 20);
+}
+
+#[test]
+fn a_link_is_live_only_while_its_replica_has_its_copy_and_confirms() {
+    let lines = "connected_slaves:3\r\nsync_full:2\r\nsync_partial_ok:5\r\n\
+                 slave0:ip=::1,port=1,state=online,offset=7,lag=1,type=replica\r\n\
+                 slave1:ip=::2,port=1,state=online,offset=5,lag=6\r\n\
+                 slave2:ip=::3,port=1,state=wait_bgsave,offset=0,lag=0";
+    let Stream { confirmed, links, .. } = dataset(lines, "").info.stream;
+    assert_eq!((confirmed, links), (7, ReplicaLinks { begun: 7, open: 3, live: 1 }));
+}
+
+/// Looks at a primary with `replicas` every second for ten minutes, and returns when it adds filler.
+/// `links` gives the links that have begun, are open and are live at a time. A live link confirms
+/// what the previous look has found.
+fn filler_times(
+    replicas: usize,
+    writes: &[u64],
+    links: fn(u64) -> (u64, usize, usize),
+) -> Vec<u64> {
+    let mut watch = AbsenceWatch::default();
+    let (mut offset, mut times) = (0, Vec::new());
+    for now in 0..600 {
+        let (begun, open, live) = links(now);
+        let previous = offset;
+        offset += 31 * u64::from(writes.contains(&now)) + 14 * u64::from(open > 0 && now % 10 == 5);
+
+        let confirmed = if live > 0 { previous } else { offset };
+        let stream = Stream { offset, confirmed, links: ReplicaLinks { begun, open, live } };
+        if watch.observe(stream, replicas, now) {
+            offset += (1 << 20) + 1;
+            times.push(now);
+        }
+    }
+    times
+}
+
+#[test]
+fn an_absent_replica_is_made_outdated_once_and_only_if_it_may_lack_a_write() {
+    let leaves = |now| if now <= 100 { (1, 1, 1) } else { (1, 0, 0) };
+    assert_eq!(filler_times(1, &[101, 200, 300], leaves), [146]);
+    assert_eq!(filler_times(1, &[401], leaves), [446]);
+    assert_eq!(filler_times(1, &[100], leaves), [145]);
+    assert_eq!(filler_times(1, &[99], leaves), [0; 0]);
+
+    let restarts = |now| if (101..140).contains(&now) { (1, 0, 0) } else { (2, 1, 1) };
+    assert_eq!(filler_times(1, &[101, 200], restarts), [0; 0]);
+    assert_eq!(filler_times(0, &[101, 200], |_| (0, 0, 0)), [0; 0]);
+}
+
+#[test]
+fn a_silent_link_counts_as_absent_and_its_pings_are_no_writes() {
+    let hangs = |now| match now {
+        ..=100 => (1, 1, 1),
+        101..=160 => (1, 1, 0),
+        _ => (1, 0, 0),
+    };
+    assert_eq!(filler_times(1, &[90], hangs), [0; 0]);
+    // The connection may have taken up the first filler before it timed out.
+    assert_eq!(filler_times(1, &[101], hangs), [146, 206]);
+}
+
+#[test]
+fn each_replica_that_leaves_is_made_outdated() {
+    let returns_unseen = |now| if now <= 300 { (1, 0, 0) } else { (2, 0, 0) };
+    assert_eq!(filler_times(1, &[10, 310], returns_unseen), [55, 346]);
+
+    let one_after_the_other = |now| if now <= 300 { (2, 1, 1) } else { (2, 0, 0) };
+    assert_eq!(filler_times(2, &[10, 310], one_after_the_other), [55, 346]);
+
+    let beside_a_foreign_replica = |now| if now <= 100 { (2, 2, 2) } else { (2, 1, 1) };
+    assert_eq!(filler_times(1, &[110], beside_a_foreign_replica), [155]);
 }

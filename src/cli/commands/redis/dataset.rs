@@ -5,6 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use super::absence::{ReplicaLinks, SILENCE_MAX_S, Stream};
+
 /// The number of low bits of a position that hold the replication offset.
 const OFFSET_BITS: u32 = 44;
 const HALF_EPOCH: u64 = 1 << (OFFSET_BITS - 1);
@@ -150,6 +152,7 @@ pub struct ServerInfo {
     pub(super) has_disk_error: bool,
     /// Whether a connected replica has not confirmed all writes.
     pub(crate) has_lagging_replica: bool,
+    pub(crate) stream: Stream,
     has_keys: bool,
     /// The size of the AOF, and the number of keys in each database.
     sizes: Vec<String>,
@@ -190,6 +193,7 @@ impl ServerInfo {
                 let is_online = name.starts_with("slave") && value.contains("state=online");
                 is_online && !value.contains(&caught_up)
             }),
+            stream: fields.stream(offset),
             has_keys: fields.any(is_database),
             sizes: sizes
                 .filter_map(|(_, value)| value.split(',').next())
@@ -211,6 +215,29 @@ impl Fields<'_> {
 
     fn number<T: FromStr>(&self, wanted: &str) -> Option<T> {
         self.text(wanted)?.parse().ok()
+    }
+
+    /// Each replica has a line such as `slave0:ip=…,state=online,offset=7,lag=1`, where `lag` is the
+    /// time since its last confirmation.
+    fn stream(&self, offset: u64) -> Stream {
+        let number = |line: &str, key: &str| {
+            line.split(',').find_map(|it| it.strip_prefix(key)?.parse::<u64>().ok())
+        };
+        let is_live = |(name, line): &&(&str, &str)| {
+            name.starts_with("slave")
+                && line.contains("state=online")
+                && number(line, "lag=").is_some_and(|lag| lag <= SILENCE_MAX_S)
+        };
+        let live = self.0.iter().filter(is_live);
+        let confirmed = live.clone().map(|(_, line)| number(line, "offset=").unwrap_or_default());
+        let syncs = ["sync_full", "sync_partial_ok"].map(|name| self.number::<u64>(name));
+
+        let links = ReplicaLinks {
+            begun: syncs.into_iter().flatten().fold(0, u64::saturating_add),
+            open: self.number("connected_slaves").unwrap_or_default(),
+            live: live.count(),
+        };
+        Stream { offset, confirmed: confirmed.min().unwrap_or(offset), links }
     }
 
     fn any(&self, matches: impl Fn(&str, &str) -> bool) -> bool {

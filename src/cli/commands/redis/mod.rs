@@ -13,6 +13,8 @@
 //! 4. The voters measure the lag from the position that the master has reported last. A server that
 //!    has restarted, and may not be promoted, therefore reports none, unless only the newest copy
 //!    could profit from a lower one.
+//! 5. Before a replica has lacked a write for a minute, the primary adds more than the lag limit to
+//!    its stream. That replica is then outdated, however small the write was.
 //!
 //! Nodes may still run the shell script of 1.0.0, so the key, the mark file and the positions must
 //! keep their formats. The C files that the comments cite are those of Redis.
@@ -20,6 +22,7 @@
 mod recipe;
 pub(crate) mod promotion;
 pub mod dataset;
+pub(crate) mod absence;
 pub mod client;
 pub mod settings;
 pub mod server_config;

@@ -3,7 +3,7 @@
 //! `health` fails if the server does not answer. `check-primary`, `check-limits` and `audit` leave
 //! that fault to it, because their own failures have other consequences.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs, io};
 
@@ -11,6 +11,7 @@ use quorate_config::settings::host_port::HostPort;
 use quorate_config::wire::environment;
 use quorate_system::{atomic_file, clock};
 
+use super::absence::{AbsenceWatch, LAG_LIMIT};
 use super::client::{RedisClient, RedisError};
 use super::dataset::{Dataset, EpochMark, ServerInfo};
 use super::promotion::{self, Verdict};
@@ -27,6 +28,9 @@ const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
 /// counting bytes (`replicationCron` and `replicationFeedSlaves` in replication.c). Those replicas
 /// would never become outdated.
 const KEEP_BACKLOG: &[&str] = &["CONFIG", "SET", "repl-backlog-ttl", "0"];
+const FILLER_CHANNEL: &str = "quorate:filler";
+/// Each message fits into the send buffer of a socket. Their headers take the filler beyond the limit.
+const FILLER_MESSAGE_BYTES: usize = 4096;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The other servers get this time first, so that a machine that is off does not delay a handover to
@@ -52,6 +56,8 @@ pub(super) struct Recipe<'a> {
     node: String,
     /// The file that has the mark, from the promotion to the demotion.
     mark_file: PathBuf,
+    /// The file that has the `AbsenceWatch`, for the same time.
+    absence_file: PathBuf,
 }
 
 impl<'a> Recipe<'a> {
@@ -61,6 +67,7 @@ impl<'a> Recipe<'a> {
             server: client_of("127.0.0.1", settings, ANSWER_TIMEOUT),
             node: env::var(environment::NODE).unwrap_or_default(),
             mark_file: format!("/run/quorate-redis.{}", settings.config.port).into(),
+            absence_file: format!("/run/quorate-redis.{}.absence", settings.config.port).into(),
         }
     }
 
@@ -82,8 +89,9 @@ impl<'a> Recipe<'a> {
         self.server
             .ask(&["REPLICAOF", "NO", "ONE"])
             .map_err(|error| self.settings.explain(&error))?;
+        remove_file(&self.absence_file)?;
         atomic_file::replace(&self.mark_file, format!("{mark}\n").as_bytes(), 0o644)
-            .map_err(|error| self.file_error("write", &error))?;
+            .map_err(|error| file_error("write", &self.mark_file, &error))?;
 
         if let Err(why) = self.store_mark(&mark) {
             console
@@ -113,7 +121,8 @@ impl<'a> Recipe<'a> {
             }
             console.note(&format!("cannot demote the server: {error}"));
         }
-        self.remove_mark_file()
+        remove_file(&self.absence_file)?;
+        remove_file(&self.mark_file)
     }
 
     /// Pauses writes, and waits until the connected replicas have all earlier ones.
@@ -133,7 +142,7 @@ impl<'a> Recipe<'a> {
         let host = master_host()?;
         let port = self.settings.config.port.to_string();
         // The file remains if an operator has waived a failed `demote`.
-        self.remove_mark_file()?;
+        remove_file(&self.mark_file)?;
 
         let mut retries = 0;
         loop {
@@ -199,7 +208,7 @@ impl<'a> Recipe<'a> {
     /// Also restores the key after a FLUSHALL or an eviction.
     fn check_writable(&mut self) -> Result<(), String> {
         // A promotion by the script of 0.11.0 has left no file.
-        let stored = self.read_mark_file()?.map_or(Ok(()), |mark| self.store_mark(&mark));
+        let stored = read_file(&self.mark_file)?.map_or(Ok(()), |mark| self.store_mark(&mark));
 
         match stored.and_then(|()| self.server.ask(EMPTY_WRITE)) {
             Ok(_) | Err(RedisError::AtLimit(_)) => Ok(()),
@@ -257,18 +266,56 @@ impl<'a> Recipe<'a> {
         Ok(())
     }
 
-    /// Reports the faults that the other probes tolerate, because no restart or move would help.
+    /// Reports the faults that the other probes tolerate, because no restart or move would help. On
+    /// the primary, this also makes absent replicas outdated.
     pub(super) fn audit(&mut self) -> Result<(), String> {
-        if self.is_promoted()?
-            && let Err(error @ RedisError::Rejected(_)) = self.server.ask(&["PING"])
-        {
-            return Err(self.settings.explain(&error));
+        if self.is_promoted()? {
+            match read_info(&mut self.server) {
+                Ok(info) if self.watch_absence(&info)? => self.publish_filler()?,
+                Err(error @ RedisError::Rejected(_)) => return Err(self.settings.explain(&error)),
+                Ok(_) | Err(_) => {}
+            }
         }
         self.settings.config.flaw.clone().map_or(Ok(()), Err)
     }
 
+    /// Records `info` if it is that of the promoted primary, and returns whether filler is due.
+    fn watch_absence(&self, info: &ServerInfo) -> Result<bool, String> {
+        if !info.is_primary || !self.is_promoted()? {
+            return Ok(false);
+        }
+
+        let now = Duration::from_nanos(clock::now().boot_ns).as_secs();
+        let replicas = self.settings.servers.len().saturating_sub(1);
+        AbsenceWatch::update(&self.absence_file, |watch| watch.observe(info.stream, replicas, now))
+            .map_err(|error| file_error("update", &self.absence_file, &error))
+    }
+
+    /// A published message counts in the replication offset, but changes no data, and is accepted at
+    /// `maxmemory` and below `min-replicas-to-write` too. Unlike PUBLISH, the SPUBLISH of Redis 7
+    /// reaches no subscriber of a pattern (`spublishCommand` in pubsub.c).
+    fn publish_filler(&mut self) -> Result<(), String> {
+        let is_old = matches!(
+            self.server.ask(&["SPUBLISH", FILLER_CHANNEL, ""]),
+            Err(RedisError::Refused(_))
+        );
+        let command = if is_old { "PUBLISH" } else { "SPUBLISH" };
+
+        let message = " ".repeat(FILLER_MESSAGE_BYTES);
+        for _ in 0..LAG_LIMIT / FILLER_MESSAGE_BYTES {
+            self.server.ask(&[command, FILLER_CHANNEL, &message]).map_err(|error| {
+                format!("a replica that lacks writes cannot be made outdated: {command}: {error}")
+            })?;
+        }
+        Ok(())
+    }
+
     pub(super) fn position(&mut self) -> Result<u64, String> {
         let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
+        // This probe runs every second, so it sees the last confirmation of a replica that leaves
+        // soon after a write. An error must not cost the position, and `audit` reports it.
+        self.watch_absence(&own.info).ok();
+
         if own.info.may_have_restarted
             && let Verdict { obstacle, withholds_position: true, .. } =
                 self.compare_with_others(&own, |it| it.is_final() || it.has_twin)?
@@ -363,28 +410,29 @@ impl<'a> Recipe<'a> {
     }
 
     fn is_promoted(&self) -> Result<bool, String> {
-        Ok(self.read_mark_file()?.is_some())
+        Ok(read_file(&self.mark_file)?.is_some())
     }
+}
 
-    fn read_mark_file(&self) -> Result<Option<String>, String> {
-        match fs::read_to_string(&self.mark_file) {
-            Ok(line) => Ok(Some(line.trim_end().to_owned())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(self.file_error("read", &error)),
-        }
+/// Returns the only line of the file at `path`, or `None` if there is no such file.
+fn read_file(path: &Path) -> Result<Option<String>, String> {
+    match fs::read_to_string(path) {
+        Ok(line) => Ok(Some(line.trim_end().to_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(file_error("read", path, &error)),
     }
+}
 
-    fn remove_mark_file(&self) -> Result<(), String> {
-        match fs::remove_file(&self.mark_file) {
-            Ok(()) => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(self.file_error("remove", &error)),
-        }
+fn remove_file(path: &Path) -> Result<(), String> {
+    match fs::remove_file(path) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(file_error("remove", path, &error)),
     }
+}
 
-    fn file_error(&self, verb: &str, error: &io::Error) -> String {
-        format!("cannot {verb} {}: {error}", self.mark_file.display())
-    }
+fn file_error(verb: &str, path: &Path, error: &io::Error) -> String {
+    format!("cannot {verb} {}: {error}", path.display())
 }
 
 fn client_of<'a>(host: &str, settings: &'a RedisSettings, patience: Duration) -> RedisClient<'a> {

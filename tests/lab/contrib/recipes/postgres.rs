@@ -37,22 +37,27 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
     assert!(printed.contains("ok: 5 faults, 0 of "), "{printed}");
 }
 
+#[test]
+fn a_standby_that_has_lacked_a_small_commit_for_a_minute_is_not_promoted() {
+    play("", &["two", "quiet_standby"]);
+}
+
 /// The seed has a transfer, a partition and a restart.
 #[test]
 fn three_postgresql_servers_keep_every_commit_under_random_faults() {
     if require(&[&format!("{NEWEST}/bin/postgres")]).is_some() {
-        play_round(NEWEST, "three", "3000");
+        play(NEWEST, &["three", "random", "3000", "1"]);
     }
 }
 
 /// The seed has closed ports, a transfer, a lost data directory and a shutdown.
 #[test]
 fn two_postgresql_servers_lose_only_what_the_page_allows_under_random_faults() {
-    play_round("", "two", "2001");
+    play("", &["two", "random", "2001", "1"]);
 }
 
 /// An empty `prefix` selects Debian's version.
-fn play_round(prefix: &str, layout: &str, seed: &str) {
+fn play(prefix: &str, arguments: &[&str]) {
     await_room(weights::POSTGRESQL);
     if require(&["pg_createcluster", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
@@ -61,7 +66,7 @@ fn play_round(prefix: &str, layout: &str, seed: &str) {
     }
 
     let version = format!("QUORATE_LAB_POSTGRES={prefix}");
-    let line = ["env", &version, PATIENT_PROBES, SCRIPT, QUORATE, layout, "random", seed, "1"];
-    let printed = run(&[], line).printed();
+    let line = ["env", &version, PATIENT_PROBES, SCRIPT, QUORATE];
+    let printed = run(&[], line.iter().chain(arguments)).printed();
     assert!(printed.contains("\nok: "), "{printed}");
 }

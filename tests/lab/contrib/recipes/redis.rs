@@ -47,6 +47,11 @@ fn an_outdated_replica_does_not_succeed_an_empty_primary() {
 }
 
 #[test]
+fn a_replica_that_has_lacked_a_small_write_for_a_minute_is_outdated_and_a_shorter_loss_is_told() {
+    play(DEBIAN, "two restarted_quiet_primary short_absence");
+}
+
+#[test]
 fn an_estimated_offset_does_not_decide_after_a_power_cut() {
     play(REDIS_8, "two all_off_with_aof");
 }

@@ -16,6 +16,8 @@ class Alerts:
     def __init__(self, host: Installation, address: str) -> None:
         # The last message of each incident that has not ended.
         self.open: dict[str, str] = {}
+        # The messages about a new master that lacks data.
+        self.losses: list[str] = []
         receive = self.receive
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -35,6 +37,8 @@ class Alerts:
             self.open.pop(notice["check"], None)
         else:
             self.open[notice["check"]] = message
+            if "lacks any writes" in message:
+                self.losses.append(message)
 
     def text(self) -> str:
         return "\n".join(list(self.open.values()))

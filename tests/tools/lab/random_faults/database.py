@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Protocol
 
 from ..hosts import Host
-from .history import LAG_LIMIT, History, Loss, Write, tell
+from .history import LAG_LIMIT, History, Loss, Write, now, tell
 
 WRITE_EVERY_S = 0.2
+QUIET_WRITE_EVERY_S = 10
 WRITE_BYTES = 100
 # One such write makes a replica outdated that does not get it.
 BURST_BYTES = LAG_LIMIT * 3 // 2
@@ -34,6 +35,8 @@ class Database(Protocol):
     hosts: list[Host]
     servers: list[Host]
     port: int
+    # What the server replicates for a write at least, beside its `size`.
+    overhead_bytes: int
 
     def server_faults(self) -> Mapping[str, Injection]:
         """The faults of one server, by their kinds. They, and their repairs, are played only on a host with power."""
@@ -57,6 +60,8 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.database, self.history, self.numbers = database, history, itertools.count()
         self.is_over, self.wants_burst, self.wants_comparison = (threading.Event() for _ in range(3))
+        # Until this time the client writes rarely.
+        self.quiet_until = 0.0
         # The confirmed writes that are not known to be lost.
         self.kept: list[Write] = []
         self.start()
@@ -67,6 +72,8 @@ class Writer(threading.Thread):
                 self.write(session)
                 self.compare(session)
                 while not self.is_over.wait(WRITE_EVERY_S):
+                    if now() < min(self.quiet_until, self.kept[-1].at + QUIET_WRITE_EVERY_S):
+                        continue
                     self.write(session)
                     if self.wants_comparison.is_set():
                         self.compare(session)
@@ -75,8 +82,9 @@ class Writer(threading.Thread):
     def write(self, session: Session) -> None:
         number, size = next(self.numbers), BURST_BYTES if self.wants_burst.is_set() else WRITE_BYTES
         self.wants_burst.clear()
-        write = Write(number, size, session.write(number, size))
-        if not self.kept or write.host != self.kept[-1].host or write.at > self.kept[-1].at + 2:
+        write = Write(number, size + self.database.overhead_bytes, session.write(number, size))
+        has_paused = self.kept and write.at > max(self.kept[-1].at, self.quiet_until) + 2
+        if not self.kept or write.host != self.kept[-1].host or has_paused:
             tell(f"{write.host} confirms writes")
         self.history.writes.append(write)
         self.kept.append(write)

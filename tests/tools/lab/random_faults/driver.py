@@ -25,6 +25,9 @@ NETWORK = ("cut_cable", "partition", "closed_port")
 DETACHING = ("power_cut", "partition", "closed_port", "stop", "wrong_password")
 # Below and above the time of a failover, and the time in which the voters learn a position.
 PAUSES_S = (0, 0, 0.5, 2, 4, 8, 12)
+# In every so many rounds, a replica is absent from a quiet server, for less or more than a minute.
+QUIET_ROUND_EVERY = 5
+QUIET_S = (30, 75, 75, 130)
 # Longer than a recipe waits for a late machine.
 LATE_S, LATE_CHANCE = 130, 0.01
 # The operator reads the alerts only after this time, so that an outage can end by itself.
@@ -54,17 +57,41 @@ class Driver:
         self.await_recovery()
         while len(self.history.faults) < count:
             tell(f"round {seed}")
-            self.play_round(random.Random(seed))
+            dice = random.Random(seed)
+            if seed % QUIET_ROUND_EVERY == 3:
+                self.play_quiet_round(dice)
+            else:
+                self.play_round(dice)
+            self.repair_all(dice)
             self.await_recovery()
             self.judge_losses()
             seed += 1
         self.writer.is_over.set()
         print(f"ok: {len(self.history.faults)} faults, {len(self.history.writes)} writes, {dict(self.tally)}")
 
+    def primary_first(self, hosts: list[Host]) -> list[Host]:
+        return sorted(hosts, key=lambda it: it.name != self.history.writes[-1].host)
+
+    def play_quiet_round(self, dice: random.Random) -> None:
+        """The replicas lack a few small writes when the primary ends."""
+        primary, *replicas = self.primary_first(self.database.servers)
+        kind = dice.choice([it for it in DETACHING if it in self.injections])
+        # Only a broken link leaves the quorum intact if it hits several replicas.
+        for replica in replicas if kind in ("closed_port", "wrong_password") else replicas[:1]:
+            self.inject(kind, replica)
+
+        span = dice.choice(QUIET_S)
+        self.writer.quiet_until = now() + span
+        # The oracle dates the end of the primary from its last write, so the usual writes resume first.
+        time.sleep(span + 2)
+        self.inject(dice.choice(["restart", "restart", "crash", "stop", *POWER]), primary)
+        # A successor gets the time to be elected, also if it returns only now.
+        if kind in ("power_cut", "partition", "stop"):
+            self.repair(0)
+        time.sleep(max(PAUSES_S))
+
     def play_round(self, dice: random.Random) -> None:
-        primary = self.history.writes[-1].host
-        hosts = sorted(self.database.hosts, key=lambda it: it.name != primary)
-        servers = [it for it in hosts if it in self.database.servers]
+        hosts, servers = self.primary_first(self.database.hosts), self.primary_first(self.database.servers)
 
         # Data is at risk only while the copies differ.
         if dice.random() < 0.6:
@@ -88,6 +115,7 @@ class Driver:
             if self.lasting and dice.random() < 0.25:
                 self.repair(dice.randrange(len(self.lasting)))
 
+    def repair_all(self, dice: random.Random) -> None:
         while self.lasting:
             time.sleep(LATE_S if dice.random() < LATE_CHANCE else dice.choice(PAUSES_S))
             self.repair(dice.randrange(len(self.lasting)))
@@ -171,6 +199,13 @@ class Driver:
                 return
 
     def judge_losses(self) -> None:
+        # A position also counts unconfirmed writes and the server's own traffic, so this is counted, not refused.
+        while self.alerts.losses:
+            alert = self.alerts.losses.pop(0)
+            kind = "alerts about a loss" if self.history.losses else "alerts about a loss of nothing confirmed"
+            tell(f"{kind}: {alert}")
+            self.tally[kind] += 1
+
         while self.history.losses:
             loss = self.history.losses.pop(0)
             allowance = self.database.allowance(loss, self.history) or fail(f"the page does not allow this: {loss}")

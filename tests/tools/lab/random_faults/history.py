@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 
 # The limit that the pages set with `max_lag_on_failover`.
 LAG_LIMIT = 1 << 20
+# No successor may lack a write that was confirmed so long before the last one.
+AGE_LIMIT_S = 60
 START = time.monotonic()
 
 
@@ -31,6 +33,7 @@ class Write:
     """A write that the server of `host` has confirmed."""
 
     number: int
+    # The bytes that the server replicates for it, or a few less.
     size: int
     host: str
     at: float = field(default_factory=now)
@@ -44,6 +47,12 @@ class Loss:
     # The last write that the predecessor has confirmed, and the first of the new primary.
     before: Write
     after: Write
+
+    def exceeds_limits(self, writes: Collection[Write], unreported_s: float) -> bool:
+        """Whether `writes` are too many or too old to be lost. Those of the last `unreported_s` do not count."""
+        reported = [it for it in writes if it.at < self.before.at - unreported_s]
+        is_old = any(it.at < self.before.at - AGE_LIMIT_S for it in writes)
+        return is_old or sum(it.size for it in reported) > LAG_LIMIT
 
     def __str__(self) -> str:
         first, last, size = self.writes[0], self.writes[-1], sum(it.size for it in self.writes)

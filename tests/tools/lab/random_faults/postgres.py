@@ -10,7 +10,7 @@ from ..hosts import ADDRESS, Host, processes, send
 from ..process import until
 from .database import Injection
 from .driver import NETWORK, POWER, address_of
-from .history import LAG_LIMIT, Fault, History, Loss, now, tell
+from .history import Fault, History, Loss, now, tell
 
 SERVICE_FILE = "/etc/quorate/services/postgres.yaml"
 STREAMS = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'quorate_replica'"
@@ -64,6 +64,8 @@ class Postgres:
     """Each server has the name of its host as the setting `lab.host`. `client` has the page's connection settings."""
 
     port = 5432
+    # The records of the row, the message and the commit.
+    overhead_bytes = 140
 
     def __init__(self, hosts: list[Host], servers: list[Host], data: str, client: str) -> None:
         self.hosts = hosts
@@ -119,8 +121,7 @@ class Postgres:
         absent = {it.host for it in history.between(loss.before.at, loss.before.at, (*POWER, "cut_cable", "partition"))}
         is_cut_off = len(absent - {old}) == 2 or history.between(loss.before.at, loss.before.at, ["partition"], old)
         unreported_s = UNREPORTED_WHEN_CUT_OFF_S if is_cut_off else UNREPORTED_S
-        reported = [it for it in loss.writes if it.at < loss.before.at - unreported_s]
-        if sum(it.size for it in reported) > LAG_LIMIT:
+        if loss.exceeds_limits(loss.writes, unreported_s):
             return None
         if history.between(*span, (*CRASHES, *NETWORK), old) or history.between(*span, INTERRUPTIONS, new):
             return "they had not reached the standby"

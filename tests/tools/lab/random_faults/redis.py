@@ -14,6 +14,7 @@ from .database import Injection
 from .driver import address_of
 from .history import History, Loss, now, tell
 from .redis_oracle import Reading, allowance
+from .redis_oracle_cases import judge_cases
 
 PORT = 6379
 # The one of the page.
@@ -70,8 +71,11 @@ class Redis:
     """Each server has the name of its host as its `syslog-ident`, and runs under systemd."""
 
     port = PORT
+    # The published message, and the words of the three commands.
+    overhead_bytes = 1100
 
     def __init__(self, hosts: list[Host], servers: list[Host], persistence: str) -> None:
+        judge_cases()
         self.hosts, self.servers, self.persistence = hosts, servers, persistence
         self.readings = {it.name: [Reading(now(), b"")] for it in servers}
         for host in servers:

@@ -4,10 +4,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from .driver import NETWORK, POWER
-from .history import LAG_LIMIT, History, Loss, Write
+from .history import History, Loss, Write
 
 # The faults after which a server has only what is on its disk.
 RESTARTS = (*POWER, "restart", "stop", "crash", "empty_return")
+# In an orderly reboot, quorate stops first, and the replicas catch up.
+CRASHES = tuple(it for it in RESTARTS if it != "reboot")
 UNREACHABLE = (*POWER, *NETWORK, "stop")
 # The writes of this time come on top of the lag limit.
 UNREPORTED_S = 5
@@ -41,7 +43,11 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
         confirmed = {it for it in loss.writes if it.host == host and it.at > since}
         return confirmed | {it for it in loss.writes if any(reading.has(it.number) for reading in seen)}
 
-    erased = {host: writes for host in readings if host != new and (writes := survivors(host))}
+    erased = {host: writes for host in readings if (writes := survivors(host))}
+    # While the last primary is away, its disk is unknown. The voters then rely on the position that it has reported.
+    is_away = history.between(loss.after.at, loss.after.at, (*POWER, "stop"), old)
+    if is_away and len({it.host for it in history.between(*outage, POWER)} - {old}) < 2:
+        erased[old] = {it for it in loss.writes if it.host == old}
     if not erased:
         return "no server had saved them"
 
@@ -49,8 +55,12 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
     if persistence != "aof" and new == old and history.between(*outage, RESTARTS, new) and is_alone:
         return "the primary restarted alone"
 
-    reported = [it for it in set().union(*erased.values()) if it.at < loss.before.at - UNREPORTED_S]
-    if sum(it.size for it in reported) > LAG_LIMIT:
+    if loss.exceeds_limits(set().union(*erased.values()), UNREPORTED_S):
+        return None
+
+    # The successor has restarted before it could be promoted, so the disk of the last primary counts.
+    has_restarted = history.between(loss.before.at + 1, loss.before.at + 3, RESTARTS, new)
+    if persistence == "aof" and new != old and old in erased and has_restarted:
         return None
 
     # A server that was off at the last write cannot have taken over without a restart.
@@ -59,6 +69,7 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
         return "the last primary came late" if persistence != "aof" and is_late and is_alone else None
 
     since_first = loss.writes[0].at - 1, loss.after.at
-    if history.between(*since_first, RESTARTS, old) or history.between(*since_first, (*NETWORK, "wrong_password")):
+    has_failed = history.between(*since_first, (*CRASHES, *NETWORK), old)
+    if has_failed or history.between(*since_first, (*RESTARTS, *NETWORK, "wrong_password"), new):
         return "they had not reached the replica"
     return None
