@@ -225,7 +225,8 @@ fn filler_times(
     links: fn(u64) -> (u64, usize, usize),
 ) -> Vec<u64> {
     let mut watch = AbsenceWatch::default();
-    let (mut offset, mut times) = (0, Vec::new());
+    let mut offset = 0;
+    let mut times = Vec::new();
     for now in 0..600 {
         let (begun, open, live) = links(now);
         let previous = offset;

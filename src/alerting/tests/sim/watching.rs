@@ -236,7 +236,7 @@ impl WatchedWorld {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             lease_holder: master.clone(),
             master: if self.has_caretaker { None } else { master },
-            loss: self.watchers[node].loss.filter(|_| self.master_node() == Some(node)),
+            loss: if self.master_node() == Some(node) { self.watchers[node].loss } else { None },
             unsupported: UnsupportedFeatures {
                 cluster_incidents: knows_old_node,
                 warnings: knows_old_node,
