@@ -179,3 +179,38 @@ pub fn start_connecting(socket: impl AsFd, address: SocketAddr) -> io::Result<()
         Err(error) => Err(error.into()),
     }
 }
+
+/// Reorders addresses so that IPv4 and IPv6 alternate (RFC 8305, section 4), and keeps the
+/// resolver's order within each family.
+///
+/// Only the first few addresses are used, so many addresses of one family could otherwise crowd out
+/// the other family.
+pub fn interleave_families(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let first_is_v6 = found.first().is_some_and(SocketAddr::is_ipv6);
+    let (first, second): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|address| address.is_ipv6() == first_is_v6);
+
+    let mut both = Vec::with_capacity(first.len() + second.len());
+    for index in 0..first.len().max(second.len()) {
+        both.extend(first.get(index).copied());
+        both.extend(second.get(index).copied());
+    }
+    both
+}
+
+/// Returns a short message for a common socket error, or the system's message for any other error.
+pub fn in_words(error: &io::Error) -> String {
+    use io::ErrorKind as Kind;
+    let messages = [
+        (Kind::ConnectionRefused, "connection refused"),
+        (Kind::HostUnreachable, "no route"),
+        (Kind::NetworkUnreachable, "no route"),
+        (Kind::TimedOut, "no answer"),
+        (Kind::ConnectionReset, "connection reset by the other side"),
+        (Kind::AddrNotAvailable, "this machine does not have the address that it listens on"),
+        (Kind::BrokenPipe, "connection reset by the other side"),
+    ];
+
+    let message = messages.iter().find(|(kind, _)| *kind == error.kind());
+    message.map_or_else(|| error.to_string(), |(_, message)| (*message).to_owned())
+}

@@ -16,6 +16,7 @@ pub mod init;
 pub mod installation;
 pub mod interfaces;
 pub mod journal;
+pub mod log_throttle;
 pub mod neighbours;
 mod netlink;
 pub mod kill;

@@ -10,6 +10,7 @@
 //! ```
 
 pub mod address;
+pub mod resolve;
 pub mod pending_members;
 pub mod peer_list;
 mod check;
@@ -42,6 +43,7 @@ pub mod paths;
 mod overrides;
 pub mod yaml_edit;
 pub mod percent;
+pub mod percent_encoding;
 pub mod probe;
 pub mod probe_kinds;
 pub mod extension;

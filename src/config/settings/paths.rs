@@ -14,6 +14,8 @@ pub const SYSTEM_SOCKET: &str = "/run/quorate/quorate.sock";
 /// The node.yaml of a daemon that runs as root.
 pub const SYSTEM_CONFIG: &str = "/etc/quorate/node.yaml";
 pub const SYSTEM_STATE_DIR: &str = "/var/lib/quorate";
+/// The state file's name in the state directory.
+pub const STATE_FILE: &str = "state";
 
 /// The command-line flags that override paths.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -7,6 +7,8 @@
 
 use std::borrow::Cow;
 
+use crate::settings::percent_encoding::{partly_decoded, percent_decoded};
+
 /// The maximum size of a request head, in bytes (H49). nginx forwards heads of this size, and the
 /// cookies of a single sign-on proxy can make a head that large.
 pub const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -99,11 +101,6 @@ impl<'a> HttpRequest<'a> {
             None => self.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/")),
         }
     }
-}
-
-/// Decodes all percent-encoded bytes in `text`. Invalid sequences are left unchanged.
-pub fn percent_decoded(text: &str) -> String {
-    decoded(text, |_| true)
 }
 
 /// The reason why a request is rejected. The connection is then closed, because the start of the
@@ -277,39 +274,7 @@ fn normalized(path: &str) -> Cow<'_, str> {
         return Cow::Borrowed(path);
     }
     // Decode only the unreserved characters (RFC 3986, 2.3).
-    Cow::Owned(decoded(path, |byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)))
-}
-
-/// Decodes the percent-encoded bytes in `text` for which `is_wanted` returns true, and leaves the
-/// others encoded.
-fn decoded(text: &str, is_wanted: fn(u8) -> bool) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-
-    // Each remaining part came directly after a `%` in `text`.
-    for part in parts {
-        if let Some(byte) = leading_hex_byte(part)
-            && is_wanted(byte)
-        {
-            bytes.push(byte);
-            bytes.extend_from_slice(&part.as_bytes()[2..]);
-        } else {
-            bytes.push(b'%');
-            bytes.extend_from_slice(part.as_bytes());
-        }
-    }
-
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// Parses the first two characters of `text` as a hexadecimal number.
-fn leading_hex_byte(text: &str) -> Option<u8> {
-    let digits = text.get(..2)?;
-    // `from_str_radix` alone would also accept a sign, as in `+1`.
-    if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return None;
-    }
-    u8::from_str_radix(digits, 16).ok()
+    Cow::Owned(partly_decoded(path, |byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)))
 }
 
 /// Returns the length of the body according to `Content-Length`, or 0 without that header. Returns

@@ -4,7 +4,7 @@
 //! If a check cannot test all that its monitor tested, `note_lost_evidence` or
 //! `note_lost_condition` records what is missing. Such a check is imported as paused.
 
-use quorate_config::wire::http::percent_decoded;
+use quorate_config::settings::percent_encoding::percent_decoded;
 use quorate_monitor::settings::escape::Syntax;
 use regex_lite::escape;
 

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::settings::percent_encoding::percent_decoded;
 use quorate_config::settings::redact::redact;
 use quorate_config::settings::{masks, names};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{Response, SCHEMA};
 use quorate_config::wire::findings::Effect;
-use quorate_config::wire::http::percent_decoded;
 use quorate_config::wire::jobs::{
     JobChange, JobReport, JobRunReport, JobsReport, UNMASKED_BYTES_MAX, UtcOffsets,
 };

@@ -49,6 +49,7 @@ use quorate_protocol::durable::Byline;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
 use quorate_protocol::types::{Moment, NodeId};
 use quorate_system::clock::pause;
+use quorate_system::log_throttle::LogThrottle;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::thread::{lock, spawn};
 
@@ -65,7 +66,6 @@ use crate::health::fitness::NodeHealth;
 use crate::membership::key_rotation::KeyRotation;
 use crate::network::keys::KeyError;
 use crate::peer_requests::PeerRequests;
-use crate::rate_limit::LogThrottle;
 use crate::services::Services;
 use crate::services::session::is_privileged;
 use crate::workload::backup_session::BackupSession;

@@ -15,11 +15,10 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 use quorate_system::journal;
+use quorate_system::log_throttle::LogThrottle;
 use quorate_system::poll::{Deadline, Interest, wait};
 use rustix::io::Errno;
 use serde::Serialize;
-
-use crate::rate_limit::LogThrottle;
 
 /// The maximum number of lines in the queue.
 const LINES_MAX: usize = 1024;

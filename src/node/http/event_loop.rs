@@ -16,6 +16,7 @@ use std::time::Duration;
 use quorate_config::wire::http::{self, HttpError, HttpRequest, HttpResponse, Method};
 use quorate_system::clock::{self, pause};
 use quorate_system::epoll::{Epoll, Wants};
+use quorate_system::log_throttle::LogThrottle;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::spawn;
 use rustix::process::{Resource, getrlimit};
@@ -28,7 +29,6 @@ use crate::http::stream::ClientStream;
 use crate::network::handshake_limit::HandshakeSlots;
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::socket::canonical;
-use crate::rate_limit::LogThrottle;
 
 /// The time limit for one connection, including the request, the response and the close.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,12 +13,13 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use quorate_config::settings::resolve::resolved;
 use quorate_system::poll::{Deadline, Interest, wait_for_first};
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, ipproto, listen, socket_with};
 
-use crate::network::socket::{Lookup, canonical, is_name, look_up, resolved};
+use crate::network::socket::{Lookup, canonical, is_name, look_up};
 
 /// The length of the queue of connections that are not yet accepted. The standard library uses the
 /// same value.

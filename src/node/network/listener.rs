@@ -17,6 +17,7 @@ use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::duplicate_detector::{HelloVerdict, PROBATION};
 use quorate_protocol::effects::Input;
 use quorate_protocol::message::{Heartbeat, HeartbeatAck, Message};
+use quorate_system::connect::in_words;
 use quorate_system::poll::{Deadline, Interest, wait, wait_for_any, wait_for_waker};
 use quorate_system::thread::lock;
 use quorate_system::thread::spawn;
@@ -219,7 +220,7 @@ fn handshake(
     slot: Slot,
 ) -> Result<(), String> {
     let Call { source, arrival, deadline } = call;
-    socket::prepare(&socket, shared.user_timeout()).map_err(|error| socket::in_words(&error))?;
+    socket::prepare(&socket, shared.user_timeout()).map_err(|error| in_words(&error))?;
 
     if arrival == Arrival::Accepted && is_port_check(&socket, deadline) {
         log::debug!("{source} closed its connection without sending anything");

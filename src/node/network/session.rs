@@ -39,6 +39,7 @@ use quorate_config::wire::frame::{self, Class, Frame, FrameError, Frames};
 use quorate_config::wire::hello::HelloError;
 use quorate_config::wire::proof::{EXPORT_LABEL, SessionNumber};
 use quorate_protocol::message::Message;
+use quorate_system::connect::in_words;
 use quorate_system::poll::{Deadline, Interest, wait};
 use rustls::pki_types::CertificateDer;
 use rustls::server::Acceptor;
@@ -47,8 +48,8 @@ use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 pub(crate) use self::member::Received;
 pub(crate) use self::requests::Reply;
 use crate::network::document_parser::DocumentParser;
+use crate::network::tls;
 use crate::network::tls::Listening;
-use crate::network::{socket, tls};
 
 /// The time limit for the TLS handshake and the exchange of hellos together (H01, H02).
 pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
@@ -93,7 +94,7 @@ impl SessionError {
 impl fmt::Display for SessionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Socket(error) => f.write_str(&socket::in_words(error)),
+            Self::Socket(error) => f.write_str(&in_words(error)),
             Self::Closed => f.write_str("closed by the other side"),
             Self::Tls(error) => f.write_str(&tls::in_words(error)),
             Self::Late(what) => write!(f, "{what} took too long"),

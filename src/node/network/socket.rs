@@ -1,32 +1,14 @@
-//! Helpers for the sockets between nodes: socket options, name resolution and error messages. No
+//! Helpers for the sockets between nodes: socket options, and name lookups on other threads. No
 //! lock is held while a name is resolved.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
-use quorate_config::settings::address::Address;
+use quorate_config::settings::resolve::resolved;
 use quorate_system::thread::spawn;
 use rustix::net::sockopt;
-
-/// The maximum number of IP addresses that are used for one host name (H29).
-const ADDRESSES_MAX: usize = 8;
-
-/// Resolves `host:port` to socket addresses. Blocks on the resolver, unless the host is an IP
-/// address.
-pub fn resolved(address: &str) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(literal) = address.parse() {
-        return Ok(vec![literal]);
-    }
-
-    let Address { host, port } = Address::parse(address)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-    // Pass the host without brackets, so that the resolver also understands the interface in
-    // `fe80::1%eth0`.
-    let found = (host, port).to_socket_addrs()?;
-    Ok(interleave_families(found.collect()).into_iter().take(ADDRESSES_MAX).collect())
-}
 
 /// A name lookup in progress. The channel delivers the result.
 pub(crate) type Lookup = Receiver<io::Result<Vec<SocketAddr>>>;
@@ -43,24 +25,6 @@ pub(crate) fn look_up(address: &str) -> io::Result<Lookup> {
 /// Returns whether the host in `host:port` is a name rather than an IP address.
 pub(crate) fn is_name(address: &str) -> bool {
     address.parse::<SocketAddr>().is_err()
-}
-
-/// Reorders addresses so that IPv4 and IPv6 alternate (RFC 8305, section 4), and keeps the
-/// resolver's order within each family.
-///
-/// Only the first few addresses are used, so many addresses of one family could otherwise crowd out
-/// the other family.
-pub fn interleave_families(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
-    let first_is_v6 = found.first().is_some_and(SocketAddr::is_ipv6);
-    let (first, second): (Vec<_>, Vec<_>) =
-        found.into_iter().partition(|address| address.is_ipv6() == first_is_v6);
-
-    let mut both = Vec::with_capacity(first.len() + second.len());
-    for index in 0..first.len().max(second.len()) {
-        both.extend(first.get(index).copied());
-        both.extend(second.get(index).copied());
-    }
-    both
 }
 
 /// Converts an IPv4-mapped IPv6 address, as a dual-stack socket reports it, to plain IPv4. Rate
@@ -85,21 +49,4 @@ pub(crate) fn prepare(socket: &TcpStream, user_timeout: Duration) -> io::Result<
 pub(crate) fn set_user_timeout(socket: &TcpStream, user_timeout: Duration) -> io::Result<()> {
     let milliseconds = u32::try_from(user_timeout.as_millis()).unwrap_or(u32::MAX);
     Ok(sockopt::set_tcp_user_timeout(socket, milliseconds)?)
-}
-
-/// Returns a short message for a common socket error, or the system's message for any other error.
-pub fn in_words(error: &io::Error) -> String {
-    use io::ErrorKind as Kind;
-    let messages = [
-        (Kind::ConnectionRefused, "connection refused"),
-        (Kind::HostUnreachable, "no route"),
-        (Kind::NetworkUnreachable, "no route"),
-        (Kind::TimedOut, "no answer"),
-        (Kind::ConnectionReset, "connection reset by the other side"),
-        (Kind::AddrNotAvailable, "this machine does not have the address that it listens on"),
-        (Kind::BrokenPipe, "connection reset by the other side"),
-    ];
-
-    let message = messages.iter().find(|(kind, _)| *kind == error.kind());
-    message.map_or_else(|| error.to_string(), |(_, message)| (*message).to_owned())
 }

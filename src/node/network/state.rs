@@ -65,8 +65,8 @@ use crate::network::stored_addresses::StoredAddresses;
 use crate::network::tls::PinnedKeys;
 use crate::network::unknown_keys::UnknownKeys;
 use crate::network::{NetworkError, NetworkOptions, socket};
-use crate::rate_limit::LogThrottle;
 use crate::storage::disk_metadata::DiskMetadata;
+use quorate_system::log_throttle::LogThrottle;
 
 /// The lower bound of the timeout for unacknowledged data (H24). The timeout is normally half of
 /// `dead_after`, the time after which a silent node counts as dead.

@@ -13,9 +13,8 @@ use std::{fmt, io};
 
 use quorate_config::settings::service_probe::ServiceProbeError;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_system::connect::in_words;
 use rustix::io::Errno;
-
-use crate::network::socket::in_words;
 
 /// The error codes that the peer, an ICMP message or a missing route can cause. They count as a
 /// failure of the target rather than of this node.

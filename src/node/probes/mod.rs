@@ -6,6 +6,7 @@ pub mod tcp;
 pub mod process;
 pub mod unit;
 pub mod schedule;
+pub(crate) mod position;
 pub mod files;
 mod error;
 

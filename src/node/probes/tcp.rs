@@ -5,12 +5,12 @@ use std::net::{SocketAddr, TcpStream};
 
 use crossbeam_channel::{Receiver, bounded};
 use quorate_config::settings::host_port::HostPort;
+use quorate_config::settings::resolve::resolved;
 use quorate_system::connect::{Race, RaceEvent};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 
 use super::{ClientError, FailedAttempt, ProbeFinding};
-use crate::network::socket::resolved;
 
 /// Probes one TCP target. The host name is resolved by getaddrinfo(3), which has no timeout and
 /// therefore runs on a separate thread.

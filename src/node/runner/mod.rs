@@ -102,7 +102,7 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use step::RunnerInfo;
 
 use crate::events::logger::{self, repeated};
-use crate::reload::read_own_settings;
+use crate::storage::node_file::read_own_settings;
 
 /// The subcommand that starts the service runner.
 pub const NAME: &str = "service-runner";

@@ -38,8 +38,8 @@ use quorate_system::init::Init;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 
-use crate::health::freshness;
 use crate::health::rise_fall::{Health, RiseFall};
+use crate::probes::position::parse_position;
 use crate::probes::tcp::TcpConnector;
 use crate::probes::{ProbeFinding, process, schedule, unit};
 use crate::runner::launcher::Launcher;
@@ -540,7 +540,6 @@ impl ProbeExecutor {
             timeout: position.timeout,
             code_max: EXIT_SUCCESS,
         })?;
-        freshness::parse_position(&printed)
-            .map_err(|why| masks::without_arguments(&why, &position.command))
+        parse_position(&printed).map_err(|why| masks::without_arguments(&why, &position.command))
     }
 }

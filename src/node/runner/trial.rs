@@ -29,7 +29,6 @@ use quorate_system::trusted_path::{Owners, volume};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
 use crate::events::logger;
-use crate::reload::read_settings;
 use crate::runner::addresses::Addresses;
 use crate::runner::files::ServiceSources;
 use crate::runner::host::{self, Host};
@@ -38,6 +37,7 @@ use crate::runner::{
     FLUSH_WITHIN, base_environment, examination, files, log_messages, reserved, step_environment,
     targets, wall_ms,
 };
+use crate::storage::node_file::read_settings;
 
 /// The duration of a trial's lease. It is so long that in practice the lease ends only when this
 /// process exits.

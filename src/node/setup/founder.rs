@@ -9,7 +9,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_config::settings::address::Address;
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
 use quorate_config::settings::pending_members::{INVITE_TTL, Invite, NEVER};
 use quorate_config::settings::yaml_edit;
 use quorate_config::wire::environment::CLUSTER;
@@ -28,7 +28,6 @@ use crate::setup::init::{self, InitOptions, InitPlan, own_address};
 use crate::setup::recovery::old_states;
 use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::STATE_FILE;
 
 /// The name of the marker file, next to node.yaml, that records that this node has founded a
 /// cluster.

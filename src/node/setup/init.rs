@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use quorate_config::settings::ConfigError;
 use quorate_config::settings::cluster::{self, parse_config};
 use quorate_config::settings::masks::masked;
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
 use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
@@ -34,7 +34,7 @@ use crate::events::logger;
 use crate::setup::recovery::{WAY_BACK, old_states, set_aside};
 use crate::setup::{identity, load_state, used_terms};
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{STATE_FILE, StateFile};
+use crate::storage::state_file::StateFile;
 use crate::storage::{config_files, machine_binding};
 
 pub(crate) use network_checks::{PATIENCE, check_port, other_file, sources};

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crossbeam_channel::bounded;
 use quorate_config::settings::cluster::{ClusterDocument, parse_config};
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
+use quorate_config::settings::resolve::resolved;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::NodeId;
@@ -19,12 +20,10 @@ use quorate_system::thread::spawn;
 use serde::{Serialize, Serializer};
 
 use crate::network::listen_sockets::ListenSockets;
-use crate::network::socket::resolved;
-use crate::reload::read_settings;
-use crate::setup::identity;
-use crate::setup::load_state;
+use crate::setup::{identity, load_state};
+use crate::storage::node_file::read_settings;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{STATE_FILE, StateFile};
+use crate::storage::state_file::StateFile;
 
 pub use crate::storage::volume::Space;
 

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use quorate_config::settings::address::Address;
 use quorate_config::settings::cluster::{ClusterDocument, parse_config};
-use quorate_config::settings::names;
-use quorate_config::settings::node;
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
+use quorate_config::settings::resolve::resolved;
+use quorate_config::settings::{names, node};
 use quorate_config::wire::callback::Ticket;
 use quorate_config::wire::join::{JoinAnswer, JoinRequest};
 use quorate_config::wire::proof::Proof;
@@ -24,6 +24,7 @@ use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::StorageId;
 use quorate_system::clock::pause;
+use quorate_system::connect::in_words;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::poll::Deadline;
 use rustls::ClientConfig;
@@ -36,14 +37,12 @@ use crate::network::connect::{
 };
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::session::{HANDSHAKE_LIMIT, Session, SessionError};
-use crate::network::socket::{in_words, resolved};
 use crate::network::tls;
 use crate::network::tls::Keys;
 use crate::setup::identity;
 use crate::setup::init::{self, Adjust, CommandOutput, InitOptions, InitPlan};
 use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::STATE_FILE;
 
 /// The pause between two rounds of attempts to contact the members that the token lists.
 pub(super) const ROUND_EVERY: Duration = Duration::from_millis(500);

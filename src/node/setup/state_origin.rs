@@ -2,12 +2,11 @@
 
 use std::fs;
 
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
 use quorate_config::wire::token::TokenFrom;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::storage::config_files;
-use crate::storage::state_file::STATE_FILE;
 
 /// Where the daemon's state file came from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

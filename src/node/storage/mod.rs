@@ -7,6 +7,7 @@ pub(crate) mod changed_blocks;
 pub(crate) mod volume;
 pub mod write_error;
 pub mod config_files;
+pub(crate) mod node_file;
 pub(crate) mod disk_metadata;
 pub(crate) mod histogram;
 pub(crate) mod machine_binding;

@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded, select};
+use quorate_config::settings::paths::STATE_FILE;
 use quorate_config::wire::codec::hash_of;
 use quorate_config::wire::codes::{Code, Severity};
 use quorate_config::wire::record::{self, RecordError};
@@ -51,8 +52,6 @@ use crate::storage::volume::SpaceChange;
 use crate::storage::write_error::{DiskVerdict, Step, WriteError};
 use crate::storage::write_timeout::WriteInProgress;
 
-/// The state file's name in the state directory.
-pub(crate) const STATE_FILE: &str = "state";
 /// The maximum size of a state file, in bytes.
 pub(crate) const STATE_FILE_MAX: u64 = 4 << 20;
 

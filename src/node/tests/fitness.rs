@@ -8,8 +8,9 @@ use quorate_config::settings::node;
 use quorate_node::core::objections::{Objection, ObjectionSource, Objections};
 use quorate_node::health::HealthWatch;
 use quorate_node::health::fitness::NodeHealth;
-use quorate_node::health::freshness::{self, Freshness};
+use quorate_node::health::freshness::Freshness;
 use quorate_node::health::rise_fall::{Health, RiseFall};
+use quorate_node::probes::position::parse_position;
 use quorate_node::probes::schedule;
 use quorate_protocol::fitness::{Fitness, Unfitness};
 use quorate_protocol::types::Moment;
@@ -143,13 +144,13 @@ fn a_node_with_a_health_command_is_unfit_until_the_command_succeeds() {
 #[test]
 fn a_position_must_be_a_single_whole_number() {
     for (printed, number) in [("42", 42), (" 0\n", 0), ("18446744073709551615\n", u64::MAX)] {
-        assert_eq!(freshness::parse_position(printed.as_bytes()), Ok(number), "{printed}");
+        assert_eq!(parse_position(printed.as_bytes()), Ok(number), "{printed}");
     }
 
     // The number may be quoted, and may come in any encoding and with any line ending that editors
     // use.
     for (how, bytes) in saved("42\n").into_iter().chain(saved("\"42\"\n")) {
-        assert_eq!(freshness::parse_position(&bytes), Ok(42), "{how}");
+        assert_eq!(parse_position(&bytes), Ok(42), "{how}");
     }
 
     let cases = [
@@ -164,11 +165,11 @@ fn a_position_must_be_a_single_whole_number() {
         ("18446744073709551616", "larger than 18446744073709551615"),
     ];
     for (printed, expected) in cases {
-        let refusal = freshness::parse_position(printed.as_bytes()).unwrap_err();
+        let refusal = parse_position(printed.as_bytes()).unwrap_err();
         assert!(refusal.contains(expected), "{printed}: {refusal}");
     }
 
-    assert!(freshness::parse_position(b"\xff\xfe").unwrap_err().contains("not a whole number"));
+    assert!(parse_position(b"\xff\xfe").unwrap_err().contains("not a whole number"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use base64ct::{Base64, Encoding};
 use quorate_config::settings::address::Address;
 use quorate_config::settings::host_port::HostPort;
-use quorate_config::wire::http::percent_decoded;
+use quorate_config::settings::percent_encoding::percent_decoded;
 
 use super::stream::Stream;
 use super::{Client, ClientError, http};

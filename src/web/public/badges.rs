@@ -1,6 +1,7 @@
 //! SVG badges of the public checks.
 
-use quorate_config::wire::http::{HttpResponse, percent_decoded};
+use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_config::wire::http::HttpResponse;
 use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::formats::PublicState;
 

@@ -14,7 +14,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_config::wire::http::{HttpRequest, HttpResponse, percent_decoded};
+use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_config::wire::http::{HttpRequest, HttpResponse};
 use quorate_monitor::daemon::Monitor;
 use quorate_monitor::daemon::http::unavailable;
 use quorate_node::extension::HttpRoutes;

@@ -6,9 +6,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use quorate_config::settings::host_port::HostPort;
-use quorate_node::network::socket::in_words;
 use quorate_node::probes::tcp::TcpConnector;
 use quorate_system::clock::retry;
+use quorate_system::connect::in_words;
 use quorate_system::poll::{Deadline, Interest, wait};
 
 /// The limit on a line, and on the part of a string that is kept. INFO is far shorter.

@@ -38,17 +38,17 @@ use crate::args::Args;
 use crate::command::CommandGroup::Services;
 use crate::command::{CommandSpec, Operand, Parsed, action, spec};
 use crate::terminal::console::{Console, Outcome};
-use recipe::Recipe;
+use recipe::{Note, Recipe};
 use settings::RedisSettings;
 
 const SETTINGS_FILE: &str = "/etc/quorate/redis.conf";
 
 /// A step or a probe. It returns the number to print, if any, or a message for the operator.
-type Task = fn(&mut Recipe<'_>, &mut Console<'_>) -> Result<Option<u64>, String>;
+type Task = fn(&mut Recipe<'_>, Note<'_>) -> Result<Option<u64>, String>;
 
 const TASKS: [(&str, Task); 9] = [
-    ("promote", |recipe, console| recipe.promote(console).map(|()| None)),
-    ("demote", |recipe, console| recipe.demote(console).map(|()| None)),
+    ("promote", |recipe, note| recipe.promote(note).map(|()| None)),
+    ("demote", |recipe, note| recipe.demote(note).map(|()| None)),
     ("follow", |recipe, _| recipe.follow().map(|()| None)),
     ("check-primary", |recipe, _| recipe.check_primary().map(|()| None)),
     ("check-limits", |recipe, _| recipe.check_limits().map(|()| None)),
@@ -115,5 +115,5 @@ fn answer_questions(task: Task, file: &Path, console: &mut Console<'_>) -> Outco
 /// Each run has new connections, because an old one would not show that the server rejects new
 /// clients.
 fn perform(task: Task, file: &Path, console: &mut Console<'_>) -> Result<Option<u64>, String> {
-    task(&mut Recipe::new(&RedisSettings::read(file)?), console)
+    task(&mut Recipe::new(&RedisSettings::read(file)?), &mut |message| console.note(message))
 }

@@ -17,7 +17,6 @@ use super::dataset::{Dataset, EpochMark, ServerInfo};
 use super::promotion::{self, Verdict};
 use super::server_config::NOWHERE;
 use super::settings::RedisSettings;
-use crate::terminal::console::Console;
 
 /// The key whose value is the `EpochMark` of the last promotion.
 const KEY: &str = "quorate:epoch";
@@ -48,6 +47,9 @@ const PAUSE_MS: &str = "10000";
 const FOLLOW_RETRIES_MAX: u32 = 30;
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Receives the remarks of a step for the operator, while the step runs.
+pub(super) type Note<'a> = &'a mut dyn FnMut(&str);
+
 pub(super) struct Recipe<'a> {
     settings: &'a RedisSettings,
     /// The client of this machine's server.
@@ -73,12 +75,12 @@ impl<'a> Recipe<'a> {
 
     /// Makes the server the primary. If that is not safe, the step waits instead of failing:
     /// `health` fails for the same reasons, and moves mastership if that helps.
-    pub(super) fn promote(&mut self, console: &mut Console<'_>) -> Result<(), String> {
+    pub(super) fn promote(&mut self, note: Note<'_>) -> Result<(), String> {
         let term = env::var(environment::TERM).map_or(Ok(0), |term| term.parse());
         let term = term.map_err(|error| format!("${} is invalid: {error}", environment::TERM))?;
 
         if let Err(why) = self.check_promotable() {
-            console.note(&why);
+            note(&why);
             while self.check_promotable().is_err() {
                 self.pause(PROMOTE_INTERVAL);
             }
@@ -94,12 +96,11 @@ impl<'a> Recipe<'a> {
             .map_err(|error| file_error("write", &self.mark_file, &error))?;
 
         if let Err(why) = self.store_mark(&mark) {
-            console
-                .note(&format!("the epoch will be stored when the server accepts writes: {why}"));
+            note(&format!("the epoch will be stored when the server accepts writes: {why}"));
         }
         if let Err(why) = self.server.ask(KEEP_BACKLOG) {
             let config = &self.settings.config_path;
-            console.note(&format!("make sure that {config} has `repl-backlog-ttl 0`: {why}"));
+            note(&format!("make sure that {config} has `repl-backlog-ttl 0`: {why}"));
         }
         Ok(())
     }
@@ -107,10 +108,10 @@ impl<'a> Recipe<'a> {
     /// Succeeds even if the server is down or hangs: it loses the address, and `follow` makes it a
     /// replica. Fails if a primary rejects this client, because its other clients could go on
     /// writing.
-    pub(super) fn demote(&mut self, console: &mut Console<'_>) -> Result<(), String> {
+    pub(super) fn demote(&mut self, note: Note<'_>) -> Result<(), String> {
         let is_lease_lost = env::var(environment::STOP).is_ok_and(|stop| stop == "lost");
         if !is_lease_lost && let Err(why) = self.drain() {
-            console.note(&format!("the replicas may lack the last writes: {why}"));
+            note(&format!("the replicas may lack the last writes: {why}"));
         }
 
         let [host, port] = NOWHERE;
@@ -119,7 +120,7 @@ impl<'a> Recipe<'a> {
             if self.is_rejected_by_primary(&error)? {
                 return Err(self.settings.explain(&error));
             }
-            console.note(&format!("cannot demote the server: {error}"));
+            note(&format!("cannot demote the server: {error}"));
         }
         remove_file(&self.absence_file)?;
         remove_file(&self.mark_file)

@@ -4,8 +4,8 @@
 use super::Entries;
 use crate::settings::duration;
 use crate::settings::host_port::HostPort;
+use crate::settings::percent_encoding::percent_decoded;
 use crate::settings::yaml::YamlNode;
-use crate::wire::http::percent_decoded;
 
 /// A placeholder that is passed to `HostPort::parse` as the default port, so that a host without a
 /// port is accepted.

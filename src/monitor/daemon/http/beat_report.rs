@@ -9,7 +9,7 @@
 //! | gatus | `success` and `error` | api/external_endpoint.go |
 
 use quorate_alerting::command::MonitorCommand;
-use quorate_config::wire::http::percent_decoded;
+use quorate_config::settings::percent_encoding::percent_decoded;
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line, without_colors};
 use serde_json::Value;
 

@@ -8,7 +8,8 @@
 
 use std::net::IpAddr;
 
-use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, Method, percent_decoded};
+use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, Method};
 use quorate_probe::client::coding;
 
 use crate::daemon::CommandError;

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::settings::http::HttpSettings;
-use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, percent_decoded};
+use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse};
 use quorate_config::wire::json;
 use quorate_config::wire::prometheus::PrometheusText;
 use quorate_node::extension::HttpRoutes;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_config::settings::address::Address;
 use quorate_config::settings::node::NodeSettings;
+use quorate_config::settings::resolve::resolved;
 use quorate_config::wire::cluster_query::{ClusterAnswer, SameCluster};
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::founding::Lineage;
@@ -16,7 +17,6 @@ use crate::network::cluster_query::{Found, Origin, Question};
 use crate::network::connect::Sources;
 use crate::network::identity_checks::{JOIN_INSTEAD, refusal_by_older};
 use crate::network::listen_sockets::ListenSockets;
-use crate::network::socket::resolved;
 use crate::network::tls::Keys;
 
 /// How long to wait for the other voters to answer a query. The timeout is needed because machines

@@ -4,10 +4,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_config::settings::address::Address;
+use quorate_config::settings::resolve::resolved;
 use quorate_system::interfaces::Interfaces;
 
 use crate::network::connect::{is_link_local, routed_source};
-use crate::network::socket::resolved;
 
 /// Addresses reserved for documentation (RFC 5737, RFC 3849). They are used to look up the default
 /// route, because no more specific route should match them.

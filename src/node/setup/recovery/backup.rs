@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
 use quorate_config::wire::backup::Backup;
 use quorate_protocol::durable::{Durable, Identity};
 use quorate_system::clock;
@@ -16,7 +16,7 @@ use crate::setup::init::{CommandOutput, InitOptions, member, plan, write_first_s
 use crate::setup::recovery::files;
 use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{STATE_FILE, StateFile};
+use crate::storage::state_file::StateFile;
 
 /// Implements `quorate backup FILE`. This works with or without a running daemon.
 ///

@@ -16,7 +16,7 @@ use std::time::Duration;
 use quorate_config::settings::cluster;
 use quorate_config::settings::cluster::parse_config;
 use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
-use quorate_config::settings::paths::Paths;
+use quorate_config::settings::paths::{Paths, STATE_FILE};
 use quorate_config::wire::attachment;
 use quorate_config::wire::backup::Backup;
 use quorate_config::wire::document_archive::Archive;
@@ -31,18 +31,14 @@ use quorate_system::failure::{Exit, Failure};
 use crate::documents::export::FILE;
 use crate::events::logger;
 use crate::membership::author;
-use crate::setup::identity;
 use crate::setup::init::{CommandOutput, InitPlan, plan};
-use crate::setup::load_state;
 use crate::setup::recovery::backup::{at, options};
-use crate::setup::recovery::former_clusters;
 use crate::setup::recovery::new_generation::{self, Generation};
-use crate::setup::recovery::voter_probe;
-use crate::setup::recovery::{files, set_aside};
-use crate::storage::RENEW;
+use crate::setup::recovery::{files, former_clusters, set_aside, voter_probe};
+use crate::setup::{identity, load_state};
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{STATE_FILE, StateFile};
-use crate::storage::{config_files, machine_binding};
+use crate::storage::state_file::StateFile;
+use crate::storage::{RENEW, config_files, machine_binding};
 
 /// How far back a recovery searches the earlier versions of cluster.yaml for a longer `dead_after`,
 /// in milliseconds.

@@ -2,6 +2,7 @@
 //! lost or untrustworthy (R52). The old state is kept under another name.
 
 use quorate_config::settings::cluster::parse_config;
+use quorate_config::settings::paths::STATE_FILE;
 use quorate_config::wire::history;
 use quorate_config::wire::record;
 use quorate_config::wire::state_metadata::StateMetadata;
@@ -12,7 +13,7 @@ use crate::documents::export::FILE;
 use crate::setup::identity;
 use crate::setup::init::{CommandOutput, InitOptions, node_line_output, plan};
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{STATE_FILE, STATE_FILE_MAX};
+use crate::storage::state_file::STATE_FILE_MAX;
 
 /// The maximum number of old states that are kept. It is high enough that occasional renewals never
 /// reach it.

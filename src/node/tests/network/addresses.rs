@@ -9,8 +9,8 @@ use quorate_node::network::connect::{
 use quorate_node::network::listen_sockets::instead;
 use quorate_node::network::outbound::{PeerLink, Source};
 use quorate_node::network::outbox::Outbox;
-use quorate_node::network::socket::interleave_families;
 use quorate_node::setup::init::own_address::{OwnAddress, classify};
+use quorate_system::connect::interleave_families;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType, bind, listen, socket};
 
