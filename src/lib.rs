@@ -5,7 +5,7 @@
 //!                                         ▼
 //!   peers ◄── TLS ──► node ── Input ──► protocol ── Effects ──► node ──► disk, peers, log
 //!                      ▲                                │
-//!                   config: node.yaml, cluster.yaml     └─ pure: same input, same effects
+//!                 settings: node.yaml, cluster.yaml     └─ pure: same input, same effects
 //! ```
 //!
 //! The election is a state machine. It takes an event and the current time, and returns a list of
@@ -28,18 +28,24 @@
 //! | crate | what it does | may use |
 //! |---|---|---|
 //! | `protocol` | decides who is master, which jobs run, and which steps of services start and stop | nothing |
-//! | `system` | wraps the interfaces of the kernel | `protocol` |
-//! | `config` | parses the settings files, encodes messages and reports, and assesses a cluster | `system` |
-//! | `supervisor` | runs programs that need mastership, and kills them in time | `config` |
-//! | `node` | is the daemon, and does what the protocol decides: network, disk, programs, HTTP | `supervisor` |
-//! | `cli` | parses the command line, asks a daemon, and prints its answer | `node` |
+//! | `system` | wraps the interfaces of the kernel, and writes the log | `protocol` |
+//! | `settings` | reads, checks and edits node.yaml, cluster.yaml and the service files | `system` |
+//! | `wire` | encodes messages, the state file, control requests and reports; lists the codes of events | `settings` |
+//! | `assessment` | derives the findings of `status` and `doctor` from the reports of the nodes | `wire` |
+//! | `disk` | locks a state directory, and writes files that survive a crash and a full disk | `settings` |
+//! | `supervisor` | runs programs that need mastership, and kills them in time | `wire` |
+//! | `health` | runs the probes that every build has: `command`, `tcp`, `process` and `unit` | `supervisor` |
+//! | `runner` | is the service runner, the process with root's rights: sets addresses, starts steps and units | `health`, `disk` |
+//! | `redis` | promotes, demotes and probes a Redis server, as the steps of its service | `health` |
+//! | `node` | is the daemon, and does what the protocol decides: network, state file, hooks, HTTP | `runner`, `assessment` |
+//! | `cli` | parses the command line, asks a daemon, and prints its answer | `node`, `redis` |
 //!
 //! The feature `full`, which is on by default, adds these crates:
 //!
 //! | crate | what it does | may use |
 //! |---|---|---|
 //! | `alerting` | decides which targets are down, and which alerts are due | `protocol` |
-//! | `probe` | probes one target once: HTTP, TLS, DNS, ping and the other kinds | `node`, `alerting` |
+//! | `probe` | adds the other kinds of probe: HTTP, TLS, DNS, ping and more | `health`, `alerting` |
 //! | `monitor` | runs checks and sends alerts; has their keys and commands | `cli`, `probe` |
 //! | `web` | serves the status page, the public page and the web interface | `monitor` |
 //! | `import` | converts the settings of other tools | `monitor` |
@@ -70,7 +76,7 @@ pub fn assemble() {
             quorate_import::CAPABILITY,
             quorate_demo::CAPABILITY,
         ];
-        quorate_config::settings::extension::install(&quorate_monitor::settings::EXTENSION);
+        quorate_settings::extension::install(&quorate_monitor::settings::EXTENSION);
         commands::install(&CAPABILITIES);
     }
 }

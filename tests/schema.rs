@@ -3,7 +3,6 @@
 //!
 //! `UPDATE_DOCUMENTS=1 cargo test --features schema --test schema` writes the file.
 
-use quorate_config::wire;
 use quorate_monitor::formats;
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
@@ -34,12 +33,12 @@ fn schema() -> Value {
 
     // List only the top-level outputs. schemars adds the types of their fields by itself.
     let outputs = [
-        generator.subschema_for::<wire::control::StatusReport>(),
-        generator.subschema_for::<wire::control::EventReport>(),
-        generator.subschema_for::<wire::history::ReignReport>(),
-        generator.subschema_for::<wire::document_archive::RevisionReport>(),
-        generator.subschema_for::<wire::control::DocumentReport>(),
-        generator.subschema_for::<wire::control::CodeReport>(),
+        generator.subschema_for::<quorate_wire::control::StatusReport>(),
+        generator.subschema_for::<quorate_wire::control::EventReport>(),
+        generator.subschema_for::<quorate_wire::history::ReignReport>(),
+        generator.subschema_for::<quorate_wire::document_archive::RevisionReport>(),
+        generator.subschema_for::<quorate_wire::control::DocumentReport>(),
+        generator.subschema_for::<quorate_wire::control::CodeReport>(),
         generator.subschema_for::<quorate_cli::commands::explain::WhoReport>(),
         generator.subschema_for::<quorate_cli::commands::node::NodesReport>(),
         generator.subschema_for::<quorate_cli::commands::doctor::DoctorReport>(),
@@ -47,11 +46,11 @@ fn schema() -> Value {
         generator.subschema_for::<quorate_cli::commands::config::PresetsReport>(),
         generator.subschema_for::<quorate_cli::commands::config::OriginReport>(),
         generator.subschema_for::<quorate_cli::commands::services::ServicesReport>(),
-        generator.subschema_for::<wire::control::InviteReport>(),
-        generator.subschema_for::<wire::operator::OperatorReport>(),
-        generator.subschema_for::<wire::control::KeyReport>(),
-        generator.subschema_for::<wire::jobs::JobsReport>(),
-        generator.subschema_for::<wire::web::WebReport>(),
+        generator.subschema_for::<quorate_wire::control::InviteReport>(),
+        generator.subschema_for::<quorate_wire::operator::OperatorReport>(),
+        generator.subschema_for::<quorate_wire::control::KeyReport>(),
+        generator.subschema_for::<quorate_wire::jobs::JobsReport>(),
+        generator.subschema_for::<quorate_wire::web::WebReport>(),
         generator.subschema_for::<quorate_monitor::commands::contacts::ContactReport>(),
         generator.subschema_for::<quorate_monitor::commands::pages::PageReport>(),
         generator.subschema_for::<formats::ChecksReport>(),
@@ -60,17 +59,17 @@ fn schema() -> Value {
         generator.subschema_for::<formats::IncidentsReport>(),
         generator.subschema_for::<formats::UptimesReport>(),
         generator.subschema_for::<formats::ActionReport>(),
-        generator.subschema_for::<wire::control::EditReport>(),
-        generator.subschema_for::<wire::control::HandoverReport>(),
-        generator.subschema_for::<wire::pages::ClusterReport>(),
-        generator.subschema_for::<wire::pages::PastReport>(),
-        generator.subschema_for::<wire::pages::ConfigReport>(),
-        generator.subschema_for::<wire::pages::VerdictReport>(),
-        generator.subschema_for::<wire::pages::LaterReport>(),
+        generator.subschema_for::<quorate_wire::control::EditReport>(),
+        generator.subschema_for::<quorate_wire::control::HandoverReport>(),
+        generator.subschema_for::<quorate_wire::pages::ClusterReport>(),
+        generator.subschema_for::<quorate_wire::pages::PastReport>(),
+        generator.subschema_for::<quorate_wire::pages::ConfigReport>(),
+        generator.subschema_for::<quorate_wire::pages::VerdictReport>(),
+        generator.subschema_for::<quorate_wire::pages::LaterReport>(),
         generator.subschema_for::<formats::UptimeSeriesReport>(),
         generator.subschema_for::<formats::PublicStatusReport>(),
         generator.subschema_for::<quorate_node::hooks::context::HookInput>(),
-        generator.subschema_for::<quorate_node::events::logger::LogLine>(),
+        generator.subschema_for::<quorate_system::logger::LogLine>(),
     ];
 
     // Publish each definition under its name without the suffix `Report`.

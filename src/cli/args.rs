@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_config::settings::address::with_default_port;
-use quorate_config::settings::duration;
-use quorate_config::settings::node::PORT_DEFAULT;
-use quorate_config::settings::suggest::{is_same, nearest};
-use quorate_config::wire::stray_secret::{self, NOT_SHOWN};
 use quorate_protocol::types::NodeId;
+use quorate_settings::address::with_default_port;
+use quorate_settings::duration;
+use quorate_settings::node::PORT_DEFAULT;
+use quorate_settings::suggest::{is_same, nearest};
+use quorate_wire::stray_secret::{self, NOT_SHOWN};
 
 use crate::terminal::console::Format;
 

@@ -8,16 +8,16 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use quorate_config::assessment::older;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{
-    DocumentReport, ErrorReport, EventReport, HistoryEnd, Request, Response, SCHEMA, StatusReport,
-};
-use quorate_config::wire::control_frame::{self, ControlFrameError};
-use quorate_config::wire::document_archive::Archive;
-use quorate_config::wire::web::WebReport;
+use quorate_assessment::older;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::peer_credentials::Credentials;
+use quorate_wire::control::{
+    DocumentReport, ErrorReport, EventReport, HistoryEnd, Request, Response, SCHEMA, StatusReport,
+};
+use quorate_wire::control_frame::{self, ControlFrameError};
+use quorate_wire::document_archive::Archive;
+use quorate_wire::web::WebReport;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};

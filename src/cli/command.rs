@@ -3,7 +3,7 @@
 //! The argument parser, the help, the manual pages and the shell completions are all generated from
 //! these declarations.
 
-use quorate_config::settings::paths::Paths;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::{Args, UsageError};

@@ -8,16 +8,16 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_config::settings::cluster::{self, ClusterDocument};
-use quorate_config::settings::extension::NameKind;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::settings::keys::Mapping;
-use quorate_config::settings::names;
-use quorate_config::settings::operators::Permission;
-use quorate_config::settings::paths::{Flags, Paths, ResolvedPath};
-use quorate_config::settings::timing::PRESETS;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{DocumentReport, Request};
+use quorate_settings::cluster::{self, ClusterDocument};
+use quorate_settings::extension::NameKind;
+use quorate_settings::hooks::HookName;
+use quorate_settings::keys::Mapping;
+use quorate_settings::names;
+use quorate_settings::operators::Permission;
+use quorate_settings::paths::{Flags, Paths, ResolvedPath};
+use quorate_settings::timing::PRESETS;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{DocumentReport, Request};
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group, set, wait};

@@ -2,13 +2,13 @@
 
 use core::time::Duration;
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{HandoverReport, Request, Response, StatusReport};
-use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::types::NodeId;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{HandoverReport, Request, Response, StatusReport};
+use quorate_wire::words::HandoverOutcome;
 
 use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
 use crate::terminal::console::Console;

@@ -1,7 +1,7 @@
 //! Help pages, generated from the table of commands.
 
-use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
-use quorate_config::settings::suggest::nearest;
+use quorate_settings::extension::{self, NEEDS_FULL_BUILD};
+use quorate_settings::suggest::nearest;
 
 use crate::alias::{self, ALIASES, Alias};
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};

@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG};
-use quorate_node::runner::unit::{self, RUNIT_DIRECTORIES};
+use quorate_runner::unit::{self, RUNIT_DIRECTORIES};
+use quorate_settings::paths::{Paths, SYSTEM_CONFIG};
 use quorate_system::init::Init;
 use quorate_system::procfs::{Snapshot, name_of};
 use rustix::fs::{Access, access};

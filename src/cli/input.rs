@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use quorate_config::settings::{self, ConfigError, ReadError};
+use quorate_settings::{ConfigError, ReadError};
 use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{Mode, OFlags};
 
@@ -46,7 +46,7 @@ fn open(file: &Path) -> io::Result<File> {
 }
 
 fn text(source: impl Read, name: &str) -> Result<String, Failure> {
-    settings::read_text(source, name).map_err(|error| match error {
+    quorate_settings::read_text(source, name).map_err(|error| match error {
         ReadError::Io(error) => cannot_read(name, &error),
         ReadError::TooLarge(message) => Failure::new(Exit::BadData, message),
         ReadError::Invalid(problem) => config_failure(problem),

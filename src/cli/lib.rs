@@ -9,9 +9,9 @@
 //!
 //! Start reading at [`command`], which defines how a command is declared.
 //!
-//! This crate depends on the `node` crate and on the crates below it. Each crate that only the full
-//! build contains adds its commands as a [`commands::Capability`]. The directory `embedded` holds
-//! links to those files in `contrib` that are compiled into the program.
+//! Each crate that only the full build contains adds its commands as a [`commands::Capability`].
+//! The directory `embedded` holds links to those files in `contrib` that are compiled into the
+//! program.
 
 use std::ffi::OsString;
 use std::io;
@@ -47,13 +47,13 @@ pub mod timing;
 use command::Access;
 use terminal::console::Console;
 
-use quorate_config::settings::paths::{
+use quorate_settings::paths::{
     Flags, Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, UNIT_VARIABLES, operator_key,
 };
-use quorate_config::wire::stray_secret;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_system::journal;
+use quorate_wire::stray_secret;
 
 /// Runs the command given by `words`, the program's arguments. Returns the exit code.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {

@@ -4,7 +4,7 @@
 //! paragraph. `.TP` starts a list item whose first line is its label. Text between `.nf` and `.fi`
 //! keeps its line breaks. `\fB`, `\fI` and `\fR` switch to bold, italic and regular type.
 
-use quorate_config::settings::keys::{self, File, Mapping};
+use quorate_settings::keys::{self, File, Mapping};
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS};
 use crate::help::{GROUP_TITLES, IN_SHORT};

@@ -9,10 +9,10 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use quorate_config::settings::paths::{NamedFiles, ResolvedPath};
-use quorate_config::wire::control::{Request, Response, StatusReport};
 use quorate_node::setup::inspect;
+use quorate_settings::paths::{NamedFiles, ResolvedPath};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{Request, Response, StatusReport};
 
 use crate::client::{Client, ClientError};
 

@@ -1,9 +1,9 @@
 //! Case-insensitive matching of node names from the command line against those in cluster.yaml.
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::meant;
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::suggest::meant;
 use quorate_system::failure::Exit;
 
 use crate::client::committed;

@@ -5,18 +5,16 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_config::settings::paths::Flags;
-use quorate_config::settings::suggest::nearest;
+use quorate_settings::paths::Flags;
+use quorate_settings::suggest::nearest;
 use quorate_system::installation::with_paths;
 
-use crate::alias;
 use crate::args::{Args, UsageError};
 use crate::command::{
     Access, Action, CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, print,
 };
 use crate::commands::Group;
-use crate::guesses;
-use crate::help;
+use crate::{alias, guesses, help};
 
 /// The maximum length of a Unix socket path: the size of `sun_path`, less the terminating NUL.
 const SOCKET_PATH_BYTES_MAX: usize = 107;

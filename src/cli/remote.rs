@@ -7,12 +7,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
-use quorate_config::settings::names;
-use quorate_config::settings::paths::{Remote, ResolvedPath};
-use quorate_config::settings::suggest::meant;
-use quorate_config::wire::operator::KeyFile;
 use quorate_node::network::operator_client::{self, RemoteError};
+use quorate_settings::names;
+use quorate_settings::paths::{Remote, ResolvedPath};
+use quorate_settings::suggest::meant;
 use quorate_system::thread::spawn;
+use quorate_wire::operator::KeyFile;
 
 use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::input;

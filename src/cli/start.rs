@@ -8,17 +8,17 @@ use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use quorate_config::settings::cluster::parse_agreed;
-use quorate_config::settings::names;
-use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::services::ServiceProblem;
 use quorate_node::setup::init::own_address;
 use quorate_protocol::status::CurrentRole;
+use quorate_settings::cluster::parse_agreed;
+use quorate_settings::names;
+use quorate_settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Finding;
+use quorate_wire::services::ServiceProblem;
 
 use crate::client::{self, ANSWER_LIMIT};
 use crate::init_service::{self, DAEMON, InitService};

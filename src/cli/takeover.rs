@@ -22,13 +22,13 @@ mod outcome;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use quorate_config::settings::names;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{HandoverReport, StatusReport};
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_settings::names;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{HandoverReport, StatusReport};
+use quorate_wire::service_failure::ServiceFailure;
+use quorate_wire::services::{ServiceReport, ServiceState};
 
 use crate::client::{self, ANSWER_LIMIT};
 

@@ -201,6 +201,6 @@ impl Preset {
 
     /// Returns the preset's name as it is written in cluster.yaml.
     pub fn name(self) -> &'static str {
-        quorate_config::settings::timing::PRESETS[self as usize]
+        quorate_settings::timing::PRESETS[self as usize]
     }
 }

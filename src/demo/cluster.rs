@@ -11,7 +11,7 @@ use std::process::{ExitStatus, Output};
 use std::time::Duration;
 
 use quorate_cli::timing::Preset;
-use quorate_config::settings::paths::ResolvedPath;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::procfs::Process;
 use quorate_system::{atomic_file, trusted_path};

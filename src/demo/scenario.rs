@@ -7,7 +7,7 @@ use core::time::Duration;
 use crossbeam_channel::{Receiver, select};
 use quorate_cli::terminal::console::{Console, Outcome};
 use quorate_cli::terminal::style::Tone;
-use quorate_config::settings::names;
+use quorate_settings::names;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::TerminalSignal;

@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use quorate_cli::commands::status::is_acting;
-use quorate_config::wire::control::{EventReport, StatusReport};
-use quorate_config::wire::services::{ServiceReport, ServiceState};
-use quorate_config::wire::words::EventLevel;
+use quorate_wire::control::{EventReport, StatusReport};
+use quorate_wire::services::{ServiceReport, ServiceState};
+use quorate_wire::words::EventLevel;
 
 use crate::watcher::{Observation, Seen};
 

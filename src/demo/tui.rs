@@ -8,12 +8,12 @@ use quorate_cli::client;
 use quorate_cli::terminal::console::Outcome;
 use quorate_cli::terminal::screen::{self, Screen};
 use quorate_cli::terminal::style::Style;
-use quorate_config::wire::control::{HandoverReport, Request};
-use quorate_config::wire::words::EventLevel;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::TerminalSignal;
 use quorate_system::thread;
+use quorate_wire::control::{HandoverReport, Request};
+use quorate_wire::words::EventLevel;
 
 use crate::cluster::{Cluster, ProcessState};
 use crate::state::{DemoState, Line};

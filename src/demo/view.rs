@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use quorate_cli::terminal::style::{Style, Tone, span};
 use quorate_cli::terminal::width;
-use quorate_config::wire::words::EventLevel;
 use quorate_protocol::status::CurrentRole;
+use quorate_wire::words::EventLevel;
 
 use crate::cluster::ProcessState;
 use crate::state::{DemoNode, DemoState, Line};

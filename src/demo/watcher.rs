@@ -5,11 +5,11 @@ use core::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use quorate_cli::client::{self, Client, ClientError};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{EventReport, Request, Response, StatusReport};
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Failure;
 use quorate_system::thread;
+use quorate_wire::control::{EventReport, Request, Response, StatusReport};
 
 /// How long a node of the demo may take to answer before it counts as down.
 const ANSWER_LIMIT: Duration = Duration::from_millis(300);

@@ -20,13 +20,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_alerting::config::{CHECKS_MAX, CONTACTS_MAX, NAME_BYTES_MAX};
-use quorate_config::settings::names::count;
-use quorate_config::settings::yaml_edit::YamlValue;
-use quorate_config::settings::{ConfigError, cluster};
 use quorate_monitor::settings::DOCUMENT_BYTES_MAX;
 use quorate_monitor::settings::pages::PAGES_MAX;
 use quorate_monitor::settings::silences::SILENCES_MAX;
 use quorate_protocol::text::one_line;
+use quorate_settings::names::count;
+use quorate_settings::yaml_edit::YamlValue;
+use quorate_settings::{ConfigError, cluster};
 
 use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
 use quorate_alerting::config::NAME_BYTES_MAX;
-use quorate_config::settings::duration;
-use quorate_config::settings::spelling::targets::split_login;
-use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_monitor::settings::checks::port_warning;
 use quorate_protocol::text::one_line;
+use quorate_settings::duration;
+use quorate_settings::spelling::targets::split_login;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::foreign::Foreign;
 use super::templates::TemplateDraft;

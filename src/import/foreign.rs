@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::{fmt, mem};
 
 use base64ct::{Base64, Encoding};
-use quorate_config::settings::{syntax_hint, yaml};
+use quorate_settings::{syntax_hint, yaml};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
 };

@@ -1,6 +1,6 @@
 //! A builder for the `expect.json` setting of a check, which tests values in a JSON response.
 
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::draft::EntryDraft;
 

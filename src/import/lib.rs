@@ -47,10 +47,10 @@ use quorate_cli::command::{CommandSpec, Operand, Parsed, action, spec};
 use quorate_cli::commands::Capability;
 use quorate_cli::input;
 use quorate_cli::terminal::console::{Console, Outcome};
-use quorate_config::settings::masks;
-use quorate_config::settings::paths::Paths;
 use quorate_monitor::settings::fragment;
 use quorate_protocol::text::one_line;
+use quorate_settings::masks;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
 
 use self::apply::ApplyFlags;

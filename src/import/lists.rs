@@ -1,6 +1,6 @@
 //! Salvages a list that the parser of cluster.yaml rejects, by dropping only its invalid items.
 
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::yaml_edit::YamlValue;
 
 /// The maximum number of items in a list that is searched for invalid items. The search runs the
 /// parser once for each item, so longer lists are not searched.

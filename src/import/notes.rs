@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::names::abridged;
+use quorate_settings::names::abridged;
 
 /// The maximum length of a printed note, or of a comment in the generated YAML, in bytes.
 pub(super) const NOTE_BYTES_MAX: usize = 600;

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use quorate_cli::input;
 use quorate_cli::terminal::console::Console;
-use quorate_config::settings;
 use quorate_system::failure::{Exit, Failure};
 
 use super::{kuma, sqlite};
@@ -118,7 +117,7 @@ pub(super) fn read(file: &Path, console: &mut Console<'_>) -> Result<String, Fai
     }
 
     // Fall back to Windows-1252, in which Excel saves CSV files.
-    settings::text(&bytes[..], &name).or_else(|problem| {
+    quorate_settings::text(&bytes[..], &name).or_else(|problem| {
         console.note(&format!("{name} is not UTF-8, and is read as Windows-1252: check the names"));
         windows_1252(&bytes).ok_or_else(|| input::invalid(problem))
     })
@@ -128,5 +127,5 @@ pub(super) fn read(file: &Path, console: &mut Console<'_>) -> Result<String, Fai
 /// data.
 fn windows_1252(bytes: &[u8]) -> Option<String> {
     let (text, _) = encoding_rs::WINDOWS_1252.decode_without_bom_handling(bytes);
-    (!bytes.contains(&0)).then(|| settings::unix_line_ends(text.into_owned()))
+    (!bytes.contains(&0)).then(|| quorate_settings::unix_line_ends(text.into_owned()))
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use quorate_cli::input;
-use quorate_config::wire::environment;
 use quorate_monitor::settings::escape::Syntax;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::environment;
 
 use super::foreign::Foreign;
 

@@ -19,7 +19,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_config::settings::masks;
+use quorate_settings::masks;
 
 use super::check_types::{self, CheckType};
 use super::conversion::Conversion;

@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::names::listed;
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::names::listed;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::conversion::Drafted;
 use super::draft::EntryDraft;

@@ -7,8 +7,8 @@
 use quorate_alerting::config::Severity;
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::{CheckState, NoticeKind};
-use quorate_config::vocabulary;
-use quorate_config::wire::words::{Vocabulary, Word};
+use quorate_wire::vocabulary;
+use quorate_wire::words::{Vocabulary, Word};
 use serde::{Deserialize, Serialize};
 
 /// The output of `quorate check list --json`: all checks, as the queried node sees them.

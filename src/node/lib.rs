@@ -4,8 +4,7 @@
 //! control socket. It carries out the decisions of `quorate_protocol`; no module here decides which
 //! node is master.
 //!
-//! The crate depends on `protocol`, `system`, `config` and `supervisor`. It calls monitoring and
-//! the web interface only through [`extension`].
+//! The crate calls monitoring and the web interface only through [`extension`].
 //!
 //! Begin reading at [`serve`], which starts and stops everything. The election runs in
 //! [`network::listener`], in the heartbeat senders of [`network::outbound`], and in the election
@@ -19,14 +18,12 @@
 //! | `documents` | cluster.yaml as a file, its archive, and manual edits |
 //! | `membership` | edits that the daemon makes itself: joins, promotions, new addresses |
 //! | `workload` | `quorate run`: the lease of each program, and killing its remaining processes |
-//! | `runner` | the service runner, a separate process that starts and stops the steps of services |
 //! | `services` | the daemon's side of the service runner, and the comparison of services between nodes |
 //! | `hooks` | programs that run when the role changes |
-//! | `health` | programs that check whether this node is fit to be master |
-//! | `probes` | the probes that every build has: `command`, `tcp`, `process` and `unit` |
+//! | `health` | the `health` and `position` commands of node.yaml, which decide whether this node is fit to be master |
 //! | `control` | the unix socket, remote operators, the status, and the findings of this node |
 //! | `http` | `/master` for load balancers, `/metrics`, and the reports in JSON |
-//! | `events` | the log, the event history, and event subscriptions |
+//! | `events` | events: their lines in the log, their history, and subscriptions |
 //! | `setup` | commands that run without a daemon: `init`, `join`, `recover` |
 
 pub mod control;
@@ -40,11 +37,9 @@ pub mod http;
 pub(crate) mod input_sink;
 pub mod membership;
 pub mod network;
-pub mod probes;
 pub mod peer_requests;
 pub(crate) mod rate_limit;
 mod reload;
-pub mod runner;
 pub mod sd_notify;
 pub mod serve;
 pub mod services;

@@ -10,13 +10,13 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
-use quorate_config::wire::codec::quoted;
-use quorate_config::wire::peer_link::{self, PeerAnswer, PeerNotice, REPORTS};
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{NodeId, Position};
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::codec::quoted;
+use quorate_wire::peer_link::{self, PeerAnswer, PeerNotice, REPORTS};
 use serde::de::{self, DeserializeOwned, Visitor};
 use serde::{Deserializer, Serialize};
 

@@ -2,14 +2,13 @@
 //! invalid file changes nothing.
 
 use log::LevelFilter;
-use quorate_config::settings::node::{self, LogFormat, NodeSettings};
-use quorate_config::settings::paths::Paths;
-use quorate_system::clock;
+use quorate_settings::node::{self, LogFormat, NodeSettings};
+use quorate_settings::node_file::read_own_settings;
+use quorate_settings::paths::Paths;
+use quorate_system::{clock, logger};
 
 use crate::core::counters::Counters;
-use crate::events::logger;
 use crate::hooks::config::HookConfig;
-use crate::storage::node_file::read_own_settings;
 
 /// Reads node.yaml again, and applies the settings that can change at run time.
 ///

@@ -22,10 +22,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
-use quorate_config::wire::words::Vocabulary;
 use quorate_protocol::status::Status;
 use quorate_system::clock;
 use quorate_system::thread::spawn;
+use quorate_wire::words::Vocabulary;
 
 use crate::core::driver::Driver;
 use crate::http::role_check::{ProbeQuestion, ProbeSnapshot};

@@ -7,8 +7,8 @@
 //! | [`kinds`] | one file for each kind | [`kinds::run`] |
 //! | [`client`] | HTTP, TLS, DNS and RDAP clients with a deadline, also used to send alerts | [`client::stream`] |
 //!
-//! The crate depends on `node` for the kinds of probe that exist in every build, and on `alerting`
-//! for the result type. It has no knowledge of checks, contacts or other nodes.
+//! The crate depends on `health` for the kinds of probe that exist in every build, and on
+//! `alerting` for the result type. It has no knowledge of checks, contacts or other nodes.
 
 pub mod client;
 pub mod kinds;

@@ -6,9 +6,9 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use quorate_config::wire::environment;
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::Own;
+use quorate_wire::environment;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::time::Timespec;

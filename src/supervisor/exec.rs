@@ -26,12 +26,12 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use log::Level;
-use quorate_config::wire::run_session::MomentReport;
 use quorate_protocol::types::Moment;
 use quorate_system::account::Account;
 use quorate_system::journal;
 use quorate_system::kill_switch::KillSwitch;
 use quorate_system::procfs::Process;
+use quorate_wire::run_session::MomentReport;
 use rustix::fs::Mode;
 use rustix::process::{
     Pid, Signal, chdir, getpid, getppid, set_child_subreaper, set_parent_process_death_signal,

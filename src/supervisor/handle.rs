@@ -11,12 +11,12 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_config::wire::environment;
-use quorate_config::wire::run_session::{GrantReport, SpanReport};
 use quorate_protocol::runner::program::StopRequest;
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
 use quorate_system::procfs;
+use quorate_wire::environment;
+use quorate_wire::run_session::{GrantReport, SpanReport};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::channel::{Channel, ChannelMessage};

@@ -2,8 +2,7 @@
 //! their processes are dead before the master's lease can expire.
 //!
 //! A supervisor never asks the daemon which node is master. It only knows the deadline until which
-//! its program (CMD) may run. This crate uses `protocol`, `system` and `config`. Begin reading at
-//! [`run_supervisor`].
+//! its program (CMD) may run. Begin reading at [`run_supervisor`].
 //!
 //! ```text
 //! quorate run (client) ── begin, extend, stop, kill ──────►  supervisor ── exec ──►  CMD

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::run_session::MomentReport;
 use quorate_protocol::runner::program::StopRequest;
+use quorate_wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
 
 /// A command for the supervisor.

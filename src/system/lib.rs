@@ -1,4 +1,4 @@
-//! Wrappers around the operating system, with one module for each kernel interface.
+//! Wrappers around the operating system, with one module for each kernel interface, and the log.
 //!
 //! This crate depends only on the types of `protocol`. Each module can be read on its own. Begin
 //! with [`clock`], which explains the clocks on which a lease relies, and [`poll`], where all
@@ -17,6 +17,7 @@ pub mod installation;
 pub mod interfaces;
 pub mod journal;
 pub mod log_throttle;
+pub mod logger;
 pub mod neighbours;
 mod netlink;
 pub mod kill;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use log::Level;
 use pem_rfc7468::LineEnding;
-use quorate_node::events::logger::repeated;
 use quorate_probe::client::certificate;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 use quorate_system::{atomic_file, clock};
@@ -130,7 +130,7 @@ fn from_files(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, Strin
 fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
     let bytes =
         fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    Ok(quorate_config::settings::text(&bytes[..], "").map_or(bytes, String::into_bytes))
+    Ok(quorate_settings::text(&bytes[..], "").map_or(bytes, String::into_bytes))
 }
 
 /// Parses a certificate chain and its private key, both in PEM format.

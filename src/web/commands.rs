@@ -17,17 +17,17 @@ use quorate_cli::commands::{Capability, Group};
 use quorate_cli::edit::propose::{CurrentDocument, conclude, edited};
 use quorate_cli::input::invalid;
 use quorate_cli::terminal::console::{Console, Format};
-use quorate_config::settings::names;
-use quorate_config::settings::operators::{Operator, Permission};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::control::Request;
-use quorate_config::wire::web::WebReport;
 use quorate_monitor::settings::web::{PORT_DEFAULT, WebSettings};
 use quorate_node::setup::identity;
 use quorate_protocol::types::{Hash, NodeId};
+use quorate_settings::names;
+use quorate_settings::operators::{Operator, Permission};
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::Request;
+use quorate_wire::web::WebReport;
 
 /// The commands and the daemon extension that this crate adds to the program.
 pub const CAPABILITY: Capability = Capability {

@@ -1,11 +1,9 @@
 //! Describes the keys of cluster.yaml as JSON. The script of the web page generates its forms from
 //! this description.
 
-use quorate_config::settings::keys::{
-    Key, KeyDefault, Kind, Mapping, Secrecy, Shape, ValueType, files,
-};
 use quorate_monitor::settings::checks;
 use quorate_probe::settings::probes;
+use quorate_settings::keys::{Key, KeyDefault, Kind, Mapping, Secrecy, Shape, ValueType, files};
 use serde_json::{Map, Value, json};
 
 /// Returns a JSON object that describes every YAML mapping in cluster.yaml, indexed by the

@@ -6,15 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
-use quorate_config::settings::http::HttpSettings;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::operators::Permission;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{Request, Response, SCHEMA, StatusReport};
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::monitoring::ObstacleReport;
-use quorate_config::wire::peer_link::PeerAnswer;
-use quorate_config::wire::web::{NodeWebReport, SIGN_OUT_RECORD, SessionName, SignOuts, WebReport};
 use quorate_monitor::daemon::Monitor;
 use quorate_monitor::settings::FullSections;
 use quorate_node::control::Control;
@@ -25,7 +16,16 @@ use quorate_node::extension::{
 use quorate_node::peer_requests::{ANSWER_LIMIT, PeerRequests};
 use quorate_protocol::text::Name;
 use quorate_protocol::types::Position;
+use quorate_settings::http::HttpSettings;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::operators::Permission;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{Request, Response, SCHEMA, StatusReport};
+use quorate_wire::findings::Effect;
+use quorate_wire::monitoring::ObstacleReport;
+use quorate_wire::peer_link::PeerAnswer;
+use quorate_wire::web::{NodeWebReport, SIGN_OUT_RECORD, SessionName, SignOuts, WebReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

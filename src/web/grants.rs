@@ -4,11 +4,11 @@
 //! The complete old and new configurations are compared, so it does not matter which API endpoint
 //! made the edit.
 
-use quorate_config::settings::ConfigError;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::operators::Operator;
 use quorate_monitor::settings::FullSections;
 use quorate_protocol::membership::Member;
+use quorate_settings::ConfigError;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::operators::Operator;
 
 /// Checks whether the edit from `old` to the text `after` gives anyone new access. If so, returns a
 /// description of the first grant that it finds. The description completes the sentence "enter your

@@ -3,8 +3,8 @@
 
 use std::net::IpAddr;
 
-use quorate_config::settings::address::Address;
-use quorate_config::wire::http::{HttpRequest, Method};
+use quorate_settings::address::Address;
+use quorate_wire::http::{HttpRequest, Method};
 
 use super::{ApiError, WebRouter};
 

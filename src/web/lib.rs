@@ -33,16 +33,16 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_config::settings::yaml_edit::changes::{PathChange, PathStep};
-use quorate_config::wire::codec::quoted;
-use quorate_config::wire::control::{ErrorReport, Request, Response};
-use quorate_config::wire::http::{API_PREFIX, HttpRequest, HttpResponse, Method};
-use quorate_config::wire::json;
 use quorate_monitor::daemon::control::MonitorRequest;
 use quorate_node::control::operators::OperatorService;
 use quorate_node::http::HttpRouter;
 use quorate_node::http::event_loop::Handler;
+use quorate_settings::yaml_edit::changes::{PathChange, PathStep};
 use quorate_system::failure::Failure;
+use quorate_wire::codec::quoted;
+use quorate_wire::control::{ErrorReport, Request, Response};
+use quorate_wire::http::{API_PREFIX, HttpRequest, HttpResponse, Method};
+use quorate_wire::json;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::address::Address;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::web::WebListener;
-use quorate_config::wire::web::NodeWebReport;
 use quorate_monitor::settings::FullSections;
 use quorate_node::control::Control;
 use quorate_node::core::driver::Notice;
-use quorate_node::events::logger::repeated;
 use quorate_node::http::HttpRouter;
 use quorate_node::http::event_loop::{EventLoop, Service};
 use quorate_node::network::listen_sockets::ListenSockets;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::durable::Document;
+use quorate_settings::address::Address;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::web::WebListener;
 use quorate_supervisor::child_limits;
 use quorate_system::clock::pause;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::thread::spawn;
+use quorate_wire::web::NodeWebReport;
 
 use super::certificate::{CertificateSource, WebCertificate};
 use super::extension::{WebInterface, WebReporter};

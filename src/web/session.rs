@@ -14,11 +14,11 @@
 //! changes, `password::upgrade` keeps the sessions valid.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
-use quorate_config::settings::cluster::hash;
-use quorate_config::settings::password::PasswordHash;
-use quorate_config::wire::web::{SESSION_MS_MAX, SessionName};
 use quorate_node::network::keys::{self, Keys};
 use quorate_protocol::membership::ClusterConfig;
+use quorate_settings::cluster::hash;
+use quorate_settings::password::PasswordHash;
+use quorate_wire::web::{SESSION_MS_MAX, SessionName};
 
 const HOUR_MS: u64 = 3_600_000;
 /// How far the clock of the node that issued a cookie may be ahead of this node's clock.

@@ -8,7 +8,7 @@
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::LazyLock;
 
-use quorate_config::wire::http::{HttpRequest, HttpResponse};
+use quorate_wire::http::{HttpRequest, HttpResponse};
 
 /// The Content Security Policy header of the pages. Callers append their own `base-uri` directive.
 pub(super) const POLICY: &str = "Content-Security-Policy: default-src 'self'; img-src data:; object-src 'none'; \

@@ -8,13 +8,13 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use quorate_config::settings::address::Address;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_monitor::settings::FullSections;
 use quorate_node::setup::inspect::resolve_with_timeout;
+use quorate_settings::address::Address;
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Effect;
+use quorate_wire::monitoring::ObstacleReport;
 
 use crate::extension::WebInterface;
 

@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::codec::hash_of;
 use quorate_protocol::durable::{Byline, Document, Durable};
 use quorate_protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
 use quorate_protocol::fitness::{Doubt, Unfitness};
@@ -24,6 +23,7 @@ use quorate_protocol::outlook::{
 };
 use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
+use quorate_wire::codec::hash_of;
 
 use super::sample::{document, id, identity};
 

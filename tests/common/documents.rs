@@ -1,7 +1,7 @@
 //! A valid cluster.yaml for tests to build on.
 
-use quorate_config::settings::{ConfigError, cluster};
 use quorate_protocol::membership::ClusterConfig;
+use quorate_settings::{ConfigError, cluster};
 
 /// A valid cluster.yaml with three nodes. Each test changes one thing in it.
 pub const SHOP: &str = r#"# our shop

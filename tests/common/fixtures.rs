@@ -4,11 +4,11 @@
 pub use crate::documents::parse_config;
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::{Paths, ResolvedPath};
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
+use quorate_settings::cluster;
+use quorate_settings::paths::{Paths, ResolvedPath};
 
 /// A temporary directory that is deleted when this value is dropped.
 pub struct TestDir(tempfile::TempDir);

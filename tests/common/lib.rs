@@ -1,12 +1,12 @@
 //! Helpers that the tests of several crates share: sample values, snapshots, and the list of
 //! skipped tests.
 //!
-//! This crate depends only on `config` and the crates that `config` uses, so testing those crates
-//! does not build the daemon.
+//! This crate depends only on `wire` and the crates that `wire` uses, so testing those crates does
+//! not build the daemon.
 //!
-//! In the unit tests of `system` and `config`, these helpers cannot take or return types of the
-//! crate under test. Cargo compiles a separate copy of a crate for its unit tests, and the types of
-//! that copy are incompatible with those that the helpers use.
+//! In the unit tests of those crates, these helpers cannot take or return types of the crate under
+//! test. Cargo compiles a separate copy of a crate for its unit tests, and the types of that copy
+//! are incompatible with those that the helpers use.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::assessment;
-use quorate_config::wire::control::{
+use quorate_wire::control::{
     EventReport, LinkState, MasterReport, PeerReport, PositionReport, QuorumReport, RoomReport,
     SCHEMA, SaidReport, StatusReport,
 };
-use quorate_config::wire::findings::SelfReport;
+use quorate_wire::findings::SelfReport;
 
 /// The term and version of the cluster configuration on all sample nodes.
 const POSITION: PositionReport = PositionReport { term: 12, version: 9 };
@@ -59,7 +58,7 @@ pub fn follower() -> StatusReport {
         promise_reason: None,
         peers: vec![peer("alpha"), peer("charlie")],
         blockers: vec![],
-        ranking: quorate_config::wire::control::RankingReport::default(),
+        ranking: quorate_wire::control::RankingReport::default(),
         objections: vec![],
         health: None,
         freshness: None,
@@ -195,11 +194,11 @@ pub fn elected() -> EventReport {
 
 /// Adds the diagnostic findings to `status`, assuming that the other nodes report no problem.
 pub fn assessed(mut status: StatusReport) -> StatusReport {
-    let findings = assessment::disk(&status, None).into_iter().collect();
+    let findings = quorate_assessment::disk(&status, None).into_iter().collect();
     let own = (status.node.clone(), SelfReport { findings, ..SelfReport::default() });
     let peers = status.peers.iter().map(|peer| (peer.id.clone(), SelfReport::default()));
     let reports = peers.chain([own]).collect();
 
-    assessment::assess(&mut status, &reports, &[]);
+    quorate_assessment::assess(&mut status, &reports, &[]);
     status
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use quorate_config::wire::codec::hash_of;
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::membership::{
     ClusterConfig, Election, Failback, Member, MemberRole, Membership, Policy,
 };
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
+use quorate_wire::codec::hash_of;
 
 pub fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()

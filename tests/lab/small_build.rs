@@ -7,14 +7,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use crate::lab::daemon::services::command_line::assert_works_as_process_1;
-use crate::lab::support::previous_release;
 use quorate_cli::commands::{self, FULL_ONLY};
-use quorate_config::settings::cluster::{self, CORE_KEYS};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::services::ServiceState;
+use quorate_settings::cluster::{self, CORE_KEYS};
+use quorate_wire::codes::Code;
+use quorate_wire::services::ServiceState;
 use serde_json::Value;
 
+use crate::lab::daemon::services::command_line::assert_works_as_process_1;
+use crate::lab::support::previous_release;
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Outcome, QUORATE, run};

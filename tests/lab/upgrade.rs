@@ -10,8 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::ServiceState;
 
 use crate::lab::support::network::{Holder, require};
 use crate::lab::support::previous_release;

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_config::wire::codes::{self, Code, Severity};
 use quorate_node::events::describe;
 use quorate_protocol::effects::{
     Alarm, ChangeReason, ClockFault, ElectionTiming, Event, Rejection, StopReason,
@@ -17,6 +16,7 @@ use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
 use quorate_protocol::outlook::KnownLoss;
 use quorate_protocol::types::{Position, Term};
 use quorate_system::failure::Exit;
+use quorate_wire::codes::{self, Code, Severity};
 
 use test_common::fixtures::node;
 

@@ -15,13 +15,13 @@ mod minimal_files;
 
 use quorate_cli::help;
 use quorate_cli::terminal::width::wrapped;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::keys::{File, Key, Mapping, VALUES, files};
-use quorate_config::settings::node::{self, NodeSettings};
-use quorate_config::settings::operators::Operator;
-use quorate_config::settings::service::{self, Service};
-use quorate_config::settings::{ConfigError, duration};
 use quorate_monitor::settings::FullSections;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::keys::{File, Key, Mapping, VALUES, files};
+use quorate_settings::node::{self, NodeSettings};
+use quorate_settings::operators::Operator;
+use quorate_settings::service::{self, Service};
+use quorate_settings::{ConfigError, duration};
 
 use self::minimal_files::{file_text, minimal_entries, set};
 use crate::support::generated::assert_written;
@@ -287,7 +287,7 @@ fn the_example_files_are_valid_and_the_commands_that_the_table_names_exist() {
 #[test]
 fn the_documented_default_http_address_is_the_one_that_the_node_uses() {
     let default = files()[NODE_YAML].top.get("http").unwrap().without().unwrap();
-    assert!(default.starts_with(quorate_config::settings::http::HTTP_DEFAULT));
+    assert!(default.starts_with(quorate_settings::http::HTTP_DEFAULT));
 }
 
 /// Wraps `text` to the line width of the Markdown page.

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use log::Level;
 use quorate_cli::command::CommandGroup;
 use quorate_cli::commands;
-use quorate_node::events::logger::{self as lines, Shape};
 use quorate_protocol::types::NodeId;
+use quorate_system::logger::{self as lines, Shape};
 use serde_json::Value;
 
 use crate::support::schema::{Validator, assert_described, definition, rows, schema};

@@ -7,7 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -289,7 +289,7 @@ fn settled(view: &View, master: &str, followers: &[&str]) -> Option<u64> {
 /// Returns whether `report` comes from a follower of the master whose own report is `acting`. Both
 /// must be in the same term.
 fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
-    let is_acting_node = |master: &quorate_config::wire::control::MasterReport| {
+    let is_acting_node = |master: &quorate_wire::control::MasterReport| {
         master.id == acting.node && master.term == acting.term
     };
     report.role.as_str() == "follower" && report.master.as_ref().is_some_and(is_acting_node)

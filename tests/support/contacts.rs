@@ -12,12 +12,12 @@ use std::time::Duration;
 use quorate_alerting::config::Severity;
 use quorate_alerting::message::{ContactMessage, Notice, SendFailure, SendOutcome};
 use quorate_alerting::record::{Incident, NoticeKind, ReportCounts, Subject};
-use quorate_config::assessment::Impact;
-use quorate_config::settings::{cluster, node};
+use quorate_assessment::Impact;
 use quorate_monitor::contact::{self, SendContext, SendPurpose};
 use quorate_monitor::settings::{self, Monitoring};
 use quorate_probe::client::ProbeContext;
 use quorate_protocol::time::WallTime;
+use quorate_settings::{cluster, node};
 use quorate_supervisor::child_limits::ChildLimits;
 use tempfile::TempDir;
 

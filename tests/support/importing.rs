@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quorate_config::settings::config_check;
+use quorate_settings::config_check;
 
 use super::command::{Outcome, QUORATE, run};
 use super::contacts::document;

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use quorate_config::wire::jobs::{JobRunReport, JobsReport};
+use quorate_wire::jobs::{JobRunReport, JobsReport};
 
 use super::command::{Outcome, Running};
 use super::growing_file::whole_lines;

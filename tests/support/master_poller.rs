@@ -19,8 +19,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::control_frame;
+use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::control_frame;
 
 use super::cluster_timing::DEAD_AFTER_MS;
 use super::time_scale::{PATIENCE, now, pause_after};

@@ -3,10 +3,10 @@
 
 use std::fs;
 
-use quorate_config::settings::cluster::parse_agreed;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::record;
 use quorate_protocol::durable::Durable;
+use quorate_settings::cluster::parse_agreed;
+use quorate_wire::control::StatusReport;
+use quorate_wire::record;
 
 use super::cluster::Cluster;
 use super::node::Node;

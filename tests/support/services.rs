@@ -4,10 +4,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::{
-    ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
-};
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::cluster::Cluster;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_cli::commands;
-use quorate_config::wire::codes;
+use quorate_wire::codes;
 
 use super::pages::{self, Page, Piece, code_in, links_in};
 use super::source::{program_files, root};

@@ -1,7 +1,7 @@
 //! Checks every example of node.yaml in the documentation with the program's own parser.
 
-use quorate_config::settings::keys::files;
-use quorate_config::settings::node;
+use quorate_settings::keys::files;
+use quorate_settings::node;
 
 use super::pages::{self, Piece};
 

@@ -10,14 +10,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::extension::refuse_fragment;
-use quorate_config::settings::extension::unrecognized_renames;
-use quorate_config::settings::operators::with_logins_of;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::{cluster, destination, masks};
-use quorate_config::wire::control::{DocumentReport, EditReport};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::extension::{refuse_fragment, unrecognized_renames};
+use quorate_settings::operators::with_logins_of;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::{cluster, destination, masks};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{DocumentReport, EditReport};
 
 use crate::args::{Args, UsageError};
 use crate::client::{self, committed};

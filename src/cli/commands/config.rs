@@ -5,16 +5,16 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::extension::refuse_fragment;
-use quorate_config::settings::node::{self, NodeSettings};
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::settings::suggest::is_same;
-use quorate_config::settings::{FileKind, cluster, kind_of, node_check, service};
-use quorate_config::wire::control::SCHEMA;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::extension::refuse_fragment;
+use quorate_settings::node::{self, NodeSettings};
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::suggest::is_same;
+use quorate_settings::{FileKind, cluster, kind_of, node_check, service};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::Owners;
 use quorate_system::{time_zone, trusted_path, watchdog_device};
+use quorate_wire::control::SCHEMA;
 use serde::Serialize;
 
 use crate::args::Args;

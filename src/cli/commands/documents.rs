@@ -6,11 +6,11 @@
 
 use std::path::Path;
 
-use quorate_config::settings::masks;
-use quorate_config::settings::paths::Paths;
-use quorate_config::wire::control::{DocumentReport, SCHEMA};
-use quorate_config::wire::document_archive::{Archive, RevisionReport};
+use quorate_settings::masks;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{DocumentReport, SCHEMA};
+use quorate_wire::document_archive::{Archive, RevisionReport};
 
 use crate::args::Args;
 use crate::client::{self, ClientError, committed};

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::extension::unrecognized_renames;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::{ConfigError, cluster, destination, masks};
-use quorate_config::wire::control::DocumentReport;
-use quorate_config::wire::environment;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::extension::unrecognized_renames;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::{ConfigError, cluster, destination, masks};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::DocumentReport;
+use quorate_wire::environment;
 
 use crate::args::Args;
 use crate::client::committed;

@@ -4,10 +4,10 @@
 use core::time::Duration;
 use std::io::{self, IsTerminal};
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{EventReport, Request, Response};
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{EventReport, Request, Response};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::args::Args;

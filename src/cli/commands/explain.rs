@@ -2,12 +2,12 @@
 //! `wire::codes`. `quorate explain who` asks the daemon in which order the nodes would become
 //! master.
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::nearest;
-use quorate_config::wire::codes::{Code, SECTIONS};
-use quorate_config::wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::suggest::nearest;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
+use quorate_wire::codes::{Code, SECTIONS};
+use quorate_wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};

@@ -6,12 +6,12 @@
 
 use std::io;
 
-use quorate_config::settings::paths::Paths;
-use quorate_config::wire::control::{HistoryEnd, ReignReport, Request};
-use quorate_config::wire::history::{EventLog, FILE};
 use quorate_node::storage::state_file::last_write;
+use quorate_settings::paths::Paths;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{HistoryEnd, ReignReport, Request};
+use quorate_wire::history::{EventLog, FILE};
 
 use crate::args::Args;
 use crate::client::{ANSWER_LIMIT, Client, ClientError};

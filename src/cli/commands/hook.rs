@@ -7,19 +7,19 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use quorate_config::settings::duration;
-use quorate_config::settings::hooks::{HookName, Hooks};
-use quorate_config::settings::node::{self, NodeSettings};
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::suggest::nearest;
-use quorate_config::wire::control::StatusReport;
 use quorate_node::hooks::context::{HookContext, HookRole};
 use quorate_protocol::status::CurrentRole;
+use quorate_settings::duration;
+use quorate_settings::hooks::{HookName, Hooks};
+use quorate_settings::node::{self, NodeSettings};
+use quorate_settings::paths::Paths;
+use quorate_settings::suggest::nearest;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::oneshot::{self, ExitStatus, OneShot, Output};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_system::{sandbox, trusted_path};
+use quorate_wire::control::StatusReport;
 
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::env_file;
+use quorate_settings::env_file;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::command::CommandGroup::Internal;

@@ -7,10 +7,9 @@
 use std::path::Path;
 use std::{fs, io};
 
-use quorate_config::settings::paths::SYSTEM_CONFIG;
-use quorate_system::atomic_file;
+use quorate_settings::paths::SYSTEM_CONFIG;
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::installation;
+use quorate_system::{atomic_file, installation};
 use rustix::fs::Mode;
 
 use crate::args::Args;

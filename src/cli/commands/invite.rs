@@ -5,20 +5,20 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::pending_members::{INVITE_TTL, INVITES_MAX, Invite, parse_names};
-use quorate_config::settings::suggest::nearest;
-use quorate_config::settings::yaml_edit::YamlEdit;
-use quorate_config::settings::{duration, names};
-use quorate_config::wire::control::{InviteReport, SCHEMA};
-use quorate_config::wire::proof::kept;
-use quorate_config::wire::token::{InviteId, Token};
-use quorate_config::wire::words::EditVerdict;
 use quorate_protocol::membership::{ClusterConfig, MemberRole};
 use quorate_protocol::types::{NodeId, Pin};
+use quorate_settings::address::Address;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::pending_members::{INVITE_TTL, INVITES_MAX, Invite, parse_names};
+use quorate_settings::suggest::nearest;
+use quorate_settings::yaml_edit::YamlEdit;
+use quorate_settings::{duration, names};
 use quorate_supervisor::wall_seconds;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{InviteReport, SCHEMA};
+use quorate_wire::proof::kept;
+use quorate_wire::token::{InviteId, Token};
+use quorate_wire::words::EditVerdict;
 use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::args::{Args, UsageError};

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::jobs::{JobChange, JobRunReport, JobsReport};
 use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::text::one_line;
 use quorate_system::failure::Exit;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::jobs::{JobChange, JobRunReport, JobsReport};
 
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};

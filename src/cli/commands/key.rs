@@ -3,10 +3,10 @@
 
 use core::time::Duration;
 
-use quorate_config::wire::control::{KeyReport, Request, Response};
-use quorate_config::wire::words::RotationState;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{KeyReport, Request, Response};
+use quorate_wire::words::RotationState;
 
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer};

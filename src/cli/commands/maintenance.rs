@@ -1,7 +1,7 @@
 //! `quorate standby`, `online` and `maintenance` set and clear temporary restrictions on which node
 //! may become master.
 
-use quorate_config::settings::suggest::same_in;
+use quorate_settings::suggest::same_in;
 
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Control;

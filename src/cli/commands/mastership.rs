@@ -4,10 +4,10 @@
 
 use core::time::Duration;
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{HandoverReport, Request};
-use quorate_config::wire::words::HandoverOutcome;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{HandoverReport, Request};
+use quorate_wire::words::HandoverOutcome;
 
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, ClientError};

@@ -25,7 +25,7 @@ pub mod node;
 pub mod operator;
 mod program;
 mod recovery;
-pub mod redis;
+mod redis;
 pub mod run;
 pub mod services;
 mod service_pull;

@@ -1,15 +1,15 @@
 //! The `quorate node` commands, which list, add, change and remove the nodes in cluster.yaml. The
 //! list also shows each node's current state, as the daemon reports it.
 
-use quorate_config::settings::address::with_default_port;
-use quorate_config::settings::node::PORT_DEFAULT;
-use quorate_config::settings::pending_members::{PendingMember, parse_pending_members};
-use quorate_config::settings::suggest::nearest;
-use quorate_config::settings::yaml_edit::YamlValue;
-use quorate_config::settings::{cluster, names};
-use quorate_config::wire::control::{SCHEMA, StatusReport};
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
+use quorate_settings::address::with_default_port;
+use quorate_settings::node::PORT_DEFAULT;
+use quorate_settings::pending_members::{PendingMember, parse_pending_members};
+use quorate_settings::suggest::nearest;
+use quorate_settings::yaml_edit::YamlValue;
+use quorate_settings::{cluster, names};
 use quorate_system::failure::Exit;
+use quorate_wire::control::{SCHEMA, StatusReport};
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};

@@ -6,18 +6,18 @@
 
 use std::{fs, io};
 
-use quorate_config::settings::names;
-use quorate_config::settings::operators::{Operator, Permission, parse_operators};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::operator::{KeyFile, OperatorReport};
-use quorate_config::wire::words::EditVerdict;
 use quorate_node::network::operator_client::new_key;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
+use quorate_settings::operators::{Operator, Permission, parse_operators};
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::SCHEMA;
+use quorate_wire::operator::{KeyFile, OperatorReport};
+use quorate_wire::words::EditVerdict;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use crate::args::{Args, UsageError};

@@ -3,13 +3,13 @@
 //! A log may contain secrets. The command therefore reads it with the permissions of the calling
 //! user, and the log never passes through the daemon.
 
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service::Service;
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_node::runner::unit::Unit;
 use quorate_protocol::runner::definition::Step;
 use quorate_protocol::text::without_colors;
+use quorate_runner::unit::Unit;
+use quorate_settings::paths::Paths;
+use quorate_settings::service::Service;
 use quorate_system::init::Init;
+use quorate_wire::service_failure::ServiceFailure;
 
 use crate::init_service::{self, InitService};
 use crate::terminal::width::sanitized;

@@ -26,16 +26,15 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use quorate_config::settings::main_service::NAME as MAIN;
-use quorate_config::settings::names;
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service;
-use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::services::{FileAnswer, FileNames, FileQuery, ServiceRequest};
 use quorate_protocol::text::one_line;
 use quorate_protocol::types::NodeId;
+use quorate_settings::main_service::NAME as MAIN;
+use quorate_settings::paths::Paths;
+use quorate_settings::{names, service};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::services::{FileAnswer, FileNames, FileQuery, ServiceRequest};
 
 use self::source::Source;
 use super::services::{self, FileBase, command_line, file_of, unchanged};

@@ -8,18 +8,16 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::settings::service::{self, Service};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{Request, StatusReport};
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::services::{
-    ServiceNodeReport, ServiceProblem, ServiceRequest, ServiceState,
-};
-use quorate_node::runner::trial::{StepResults, Trial, TrialResult};
+use quorate_runner::trial::{StepResults, Trial, TrialResult};
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::service::{self, Service};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{Request, StatusReport};
+use quorate_wire::findings::Finding;
+use quorate_wire::json::milliseconds;
+use quorate_wire::services::{ServiceNodeReport, ServiceProblem, ServiceRequest, ServiceState};
 
 use super::service_log;
 use super::services::{

@@ -5,8 +5,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_config::settings::service::Service;
-use quorate_config::settings::yaml::{self, YamlNode};
+use quorate_settings::service::Service;
+use quorate_settings::yaml::{self, YamlNode};
 use quorate_system::interfaces::is_link_local;
 
 /// Returns a hint with the command that adds a monitoring check for the address of `service`.

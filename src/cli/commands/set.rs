@@ -1,9 +1,9 @@
 //! `quorate set`: changes top-level keys of cluster.yaml, in the same way that `check set` changes
 //! the keys of a check.
 
-use quorate_config::settings::keys::{Key, Shape};
-use quorate_config::settings::yaml_edit::YamlEdit;
-use quorate_config::settings::{assignment, cluster};
+use quorate_settings::keys::{Key, Shape};
+use quorate_settings::yaml_edit::YamlEdit;
+use quorate_settings::{assignment, cluster};
 
 use crate::args::Args;
 use crate::command::CommandGroup::Control;

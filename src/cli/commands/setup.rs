@@ -6,15 +6,15 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::main_service::MainDefinition;
-use quorate_config::wire::token::TokenFrom;
 use quorate_node::serve::{self, ServeOptions};
 use quorate_node::setup::init::{self, InitOptions};
 use quorate_node::setup::join::{self, JoinOptions};
 use quorate_node::setup::serve_flags::ServeFlags;
 use quorate_node::setup::{founder, recovery};
+use quorate_settings::address::Address;
+use quorate_settings::main_service::MainDefinition;
 use quorate_system::failure::Exit;
+use quorate_wire::token::TokenFrom;
 
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Run;

@@ -2,12 +2,12 @@
 //!
 //! The yes/no queries exit with 0 only if the answer is certainly yes.
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::json::milliseconds;
 use quorate_protocol::status::CurrentRole;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::json::milliseconds;
 
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};

@@ -5,16 +5,16 @@
 
 use core::time::Duration;
 
-use quorate_config::assessment::what_if;
-use quorate_config::settings::names;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::{is_same, meant, nearest, same_in};
-use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::words::Vocabulary;
+use quorate_assessment::what_if;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::suggest::{is_same, meant, nearest, same_in};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::words::Vocabulary;
 
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};

@@ -14,19 +14,17 @@ mod impact;
 
 use std::time::Duration;
 
-use quorate_config::settings::address::{Address, with_default_port};
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::did_you_mean;
-use quorate_config::settings::yaml_edit::{
-    self, EditedText, YamlEdit, YamlEditError, YamlValue, entries,
-};
-use quorate_config::settings::{ConfigError, cluster, extension, yaml};
-use quorate_config::wire::control::{DocumentReport, EditReport, Request};
-use quorate_config::wire::words::EditVerdict;
 use quorate_protocol::types::NodeId;
+use quorate_settings::address::{Address, with_default_port};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::suggest::did_you_mean;
+use quorate_settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError, YamlValue, entries};
+use quorate_settings::{ConfigError, cluster, extension, yaml};
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{DocumentReport, EditReport, Request};
+use quorate_wire::words::EditVerdict;
 
 use self::impact::CheckedChange;
 use crate::args::{Args, UsageError};

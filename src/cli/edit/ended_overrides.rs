@@ -2,10 +2,10 @@
 //!
 //! Another operator may rely on them, and a file from version control does not contain them.
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::service::STOPPED_KEY;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_protocol::membership::Override;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::service::STOPPED_KEY;
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_system::failure::{Exit, Failure};
 
 use crate::edit::overrides::to_yaml;

@@ -11,7 +11,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_config::settings::paths::ResolvedPath;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use rustix::io::Errno;

@@ -4,17 +4,17 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::YamlValue;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::words::Word;
 use quorate_protocol::membership::Override;
 use quorate_protocol::status::Suspension;
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::YamlValue;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::users::{self, name_of};
+use quorate_wire::control::StatusReport;
+use quorate_wire::words::Word;
 use rustix::process::getuid;
 
 use crate::client::{self, ANSWER_LIMIT, committed};

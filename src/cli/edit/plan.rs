@@ -4,11 +4,10 @@
 //! then promoted one at a time. After that, departing voters are removed one at a time. The master
 //! accepts or rejects each step separately.
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::names;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_settings::{cluster, names};
 
 /// The file name that error messages use.
 const FILE: &str = "cluster.yaml";

@@ -3,22 +3,22 @@
 
 use std::time::Duration;
 
-use quorate_config::assessment::alerts::outdated_voters;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::pending_members::PendingMembers;
-use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::settings::{
+use quorate_assessment::alerts::outdated_voters;
+use quorate_protocol::membership::ClusterConfig;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::pending_members::PendingMembers;
+use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_settings::{
     ConfigError, cluster, document_notes, document_warnings, masks, unix_line_ends,
 };
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
-use quorate_config::wire::currency::CurrencyCheck;
-use quorate_config::wire::words::EditVerdict;
-use quorate_protocol::membership::ClusterConfig;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::time_zone;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{DocumentReport, EditReport, Request, Response};
+use quorate_wire::currency::CurrencyCheck;
+use quorate_wire::words::EditVerdict;
 
 use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError, committed};
 use crate::handover::unknown_outcome;

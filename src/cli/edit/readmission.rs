@@ -1,9 +1,9 @@
 //! Prevents a new cluster.yaml from restoring revoked credentials, unless `--readmit` is given.
 
-use quorate_config::settings::credentials::{Credentials, Readmission, describe, keep_revoked};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::DocumentReport;
+use quorate_settings::credentials::{Credentials, Readmission, describe, keep_revoked};
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::DocumentReport;
 
 use crate::client;
 use crate::input::invalid;

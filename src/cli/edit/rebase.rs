@@ -6,13 +6,13 @@
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::destination::refuse_merged_secrets;
-use quorate_config::settings::masks::masked_beside;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::DocumentReport;
+use quorate_settings::cluster;
+use quorate_settings::destination::refuse_merged_secrets;
+use quorate_settings::masks::masked_beside;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Failure;
+use quorate_wire::control::DocumentReport;
 
 use crate::client::committed;
 use crate::edit::merge::{merge, shown};

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::YamlEditError;
-use quorate_config::wire::control::EditReport;
-use quorate_config::wire::words::EditVerdict;
+use quorate_settings::cluster;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::YamlEditError;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::EditReport;
+use quorate_wire::words::EditVerdict;
 
 use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};

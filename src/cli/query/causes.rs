@@ -1,10 +1,10 @@
 //! The first lines of `quorate status`: the impact on users, followed by the root causes. Each
 //! cause is listed once, with advice on what to do next.
 
-use quorate_config::assessment::{Causes, Impact};
-use quorate_config::settings::names;
-use quorate_config::wire::control::{StatusReport, SummaryReport};
-use quorate_config::wire::findings::{Effect, Finding};
+use quorate_assessment::{Causes, Impact};
+use quorate_settings::names;
+use quorate_wire::control::{StatusReport, SummaryReport};
+use quorate_wire::findings::{Effect, Finding};
 
 use crate::query::render::{self, LINE_MAX};
 use crate::terminal::style::{Style, Tone};

@@ -19,8 +19,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA};
 
 /// The `ReignReport::kind` of a period in which some node was master.
 pub const MASTER: &str = "master";

@@ -1,8 +1,8 @@
 //! The table of peers in `quorate status`, with each peer's connection, round-trip time and
 //! problems.
 
-use quorate_config::wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
-use quorate_config::wire::words::{Dialing, Word};
+use quorate_wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
+use quorate_wire::words::{Dialing, Word};
 
 use crate::terminal::style::{Style, Tone, round_trip, span};
 use crate::terminal::width::width;

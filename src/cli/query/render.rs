@@ -3,17 +3,17 @@
 //! From top to bottom, a status consists of a summary with the causes of any problems, a headline
 //! that names the master, labelled lines such as `quorum` and `services`, and the table of peers.
 
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{
-    EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
-};
-use quorate_config::wire::objections::ObjectionSource;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
-use quorate_config::wire::words::{EventLevel, Health, SummaryLevel, Word};
 use quorate_protocol::effects::ChangeReason;
 use quorate_protocol::status::{CurrentRole, MasterSource, Suspension};
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{
+    EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
+};
+use quorate_wire::objections::ObjectionSource;
+use quorate_wire::services::{ServiceReport, ServiceState};
+use quorate_wire::words::{EventLevel, Health, SummaryLevel, Word};
 
 use crate::query::causes::CauseList;
 use crate::query::peers;

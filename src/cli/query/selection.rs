@@ -1,11 +1,11 @@
 //! Code shared by the `list [NAME]` and `show NAME` subcommands, such as `node list` and `check
 //! show`. Both print the same report. In text output, `show` also prints the entry's settings.
 
-use quorate_config::settings::masks;
-use quorate_config::settings::spans::Step;
-use quorate_config::settings::suggest::{did_you_mean, meant};
-use quorate_config::settings::yaml::{self, YamlNode};
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::masks;
+use quorate_settings::spans::Step;
+use quorate_settings::suggest::{did_you_mean, meant};
+use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml_edit::YamlValue;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::{Args, UsageError};

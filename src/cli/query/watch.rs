@@ -7,12 +7,12 @@ use core::time::Duration;
 use std::io;
 
 use crossbeam_channel::{Receiver, Sender, bounded, never, select};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::{self, TerminalSignal};
 use quorate_system::thread;
+use quorate_wire::control::{Request, Response, StatusReport};
 
 use crate::client::{ANSWER_LIMIT, Client, ClientError};
 use crate::query::render;
@@ -63,7 +63,7 @@ fn first_lines(text: &str, style: Style, rows: usize) -> Vec<String> {
 
 impl Printable for StatusReport {
     fn json(&self) -> String {
-        quorate_config::wire::json::of(self)
+        quorate_wire::json::of(self)
     }
 
     fn text(&self, style: Style) -> String {

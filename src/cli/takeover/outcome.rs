@@ -4,8 +4,8 @@
 //! unknown, and `outcome` names those that have failed. With several services, more than one of
 //! these can have something to report.
 
-use quorate_config::wire::services::ServiceReport;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::services::ServiceReport;
 
 use super::{AwaitedService, EarlyEnd, Takeover};
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use quorate_config::settings::masks;
+use quorate_settings::masks;
 
 /// The number of context lines before and after a change.
 const CONTEXT_LINES: usize = 2;

@@ -26,13 +26,13 @@ use quorate_cli::client::{self, Awaited, Client, ClientError};
 use quorate_cli::parse;
 use quorate_cli::terminal::console::Console;
 use quorate_cli::terminal::style::Style;
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::wire::control::{
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_wire::control::{
     DocumentReport, ErrorReport, EventReport, HandoverReport, PositionReport, Request, Response,
     SCHEMA, StatusReport,
 };
-use quorate_config::wire::control_frame;
-use quorate_config::wire::currency::CurrencyCheck;
+use quorate_wire::control_frame;
+use quorate_wire::currency::CurrencyCheck;
 use tempfile::TempDir;
 
 use super::reports::{alone, elected, follower, master};

@@ -5,8 +5,8 @@ use quorate_cli::commands::doctor::facts::Facts;
 use quorate_cli::commands::doctor::findings::Diagnosis;
 use quorate_cli::commands::doctor::render::page;
 use quorate_cli::terminal::style::Style;
-use quorate_config::wire::control::{FactsReport, RankReport, RankingReport};
 use quorate_node::setup::inspect::Space;
+use quorate_wire::control::{FactsReport, RankReport, RankingReport};
 
 use self::Eligibility::{LastResort, Never, Ready};
 use super::doctor::facts;

@@ -9,16 +9,16 @@ use quorate_cli::commands::doctor::findings::Diagnosis;
 use quorate_cli::commands::doctor::names::ResolverSetup;
 use quorate_cli::commands::doctor::render::{page, problems};
 use quorate_cli::terminal::style::Style;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{
+use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
+use quorate_protocol::types::NodeId;
+use quorate_settings::node::NodeSettings;
+use quorate_system::installation::with_paths;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{
     AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, RoomReport,
     SaidReport, StatusReport, TimingReport, WritesReport,
 };
-use quorate_config::wire::findings::{Finding, Weight};
-use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
-use quorate_protocol::types::NodeId;
-use quorate_system::installation::with_paths;
+use quorate_wire::findings::{Finding, Weight};
 
 use super::reports::{alone, assessed, follower, full_disk, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};

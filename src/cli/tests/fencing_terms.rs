@@ -11,16 +11,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_cli::commands::fence;
-use quorate_config::settings::cluster;
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
 use quorate_node::setup::init::{InitOptions, prepare};
 use quorate_node::setup::recovery;
 use quorate_node::setup::used_terms::{highest_under, naming};
-use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::{Document, Durable};
 use quorate_protocol::types::{ClusterId, Position, Rng, Term};
+use quorate_settings::cluster;
 use quorate_system::clock;
+use quorate_wire::state_metadata::StateMetadata;
 
 use test_common::fixtures::{TestDir, alone, parse_config};
 use test_common::loopback::unused_address;

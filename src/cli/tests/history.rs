@@ -8,7 +8,7 @@ use quorate_cli::commands::history::table;
 use quorate_cli::query::masterships::{periods, periods_without_daemon};
 use quorate_cli::terminal::style::Style;
 use quorate_cli::terminal::width::width;
-use quorate_config::wire::control::{
+use quorate_wire::control::{
     ChangeReport, EventReport, HistoryEnd, ReignReport, Request, Response,
 };
 

@@ -14,8 +14,6 @@ mod fencing_terms;
 mod history;
 mod merge;
 mod plan;
-mod redis;
-mod redis_settings;
 mod render;
 mod restarts;
 mod screens;

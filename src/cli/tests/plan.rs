@@ -2,8 +2,8 @@
 //! affects the quorum.
 
 use quorate_cli::edit::plan::{describe_quorum_change, steps};
-use quorate_config::settings::cluster;
 use quorate_protocol::membership::{Member, Membership};
+use quorate_settings::cluster;
 
 use test_common::generated::assert_snapshot_of_cases;
 

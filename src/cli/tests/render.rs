@@ -2,7 +2,7 @@
 
 use quorate_cli::query::render;
 use quorate_cli::terminal::style::{Style, round_trip, span};
-use quorate_config::wire::control::{
+use quorate_wire::control::{
     EventReport, FreshnessReport, HealthReport, MasterReport, OverrideReport, PeerReport,
     QuorumReport, RoomReport, StatusReport,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::run_session::ProgramHealth::{Down, Failing};
+use quorate_wire::run_session::ProgramHealth::{Down, Failing};
 
 use crate::commands::run::restarts::Restarts;
 

@@ -4,9 +4,7 @@
 use quorate_cli::query::render::{screen as rendered, status};
 use quorate_cli::terminal::style::Style;
 use quorate_cli::terminal::width::width;
-use quorate_config::wire::control::{
-    HealthReport, LinkState, OverrideReport, PeerReport, StatusReport,
-};
+use quorate_wire::control::{HealthReport, LinkState, OverrideReport, PeerReport, StatusReport};
 
 use super::reports::{alone, follower, master, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};

@@ -1,7 +1,7 @@
 //! Tests of when `quorate service start` returns without watching the service for a crash.
 
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_wire::service_failure::ServiceFailure;
+use quorate_wire::services::{ServiceReport, ServiceState};
 use serde_json::json;
 
 use crate::commands::services::control::steady_node;

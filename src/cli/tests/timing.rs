@@ -2,8 +2,8 @@
 //! compares the presets.
 
 use quorate_cli::timing::{Budget, presets, table};
-use quorate_config::settings::config_check;
 use quorate_protocol::timing::Timing;
+use quorate_settings::config_check;
 use test_common::documents::SHOP;
 use test_common::root;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_cli::terminal::console::Console;
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 use regex_lite::Regex;
 
 use super::conversion::{Conversion, Drafted};

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_config::settings::duration;
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::duration;
+use quorate_settings::yaml_edit::YamlValue;
 
 use crate::conversion::{Conversion, Drafted};
 use crate::draft::EntryDraft;

@@ -17,8 +17,8 @@ mod comparison;
 
 use std::time::Duration;
 
-use quorate_config::settings::duration;
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::duration;
+use quorate_settings::yaml_edit::YamlValue;
 use regex_lite::escape;
 
 use self::comparison::{Comparison, OPERATORS, argument, glob_as_regex, span};

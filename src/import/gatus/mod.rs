@@ -4,7 +4,7 @@
 mod alerts;
 mod conditions;
 
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 
 use self::alerts::Alert;
 use super::conversion::{Conversion, Drafted};

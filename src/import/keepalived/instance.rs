@@ -19,9 +19,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_config::settings;
-use quorate_config::settings::route::ServiceRoute;
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::route::ServiceRoute;
+use quorate_settings::yaml_edit::YamlValue;
 use quorate_system::users;
 
 use super::syntax::Directive;
@@ -534,12 +533,12 @@ impl ServiceDraft {
 
         // The command may have a shorter timeout of its own, such as that of `curl --max-time`.
         if let Some((_, value)) = probe.entries.iter().find(|(key, _)| key == "timeout")
-            && let Ok(command_timeout) = settings::duration::parse(&value.to_yaml())
+            && let Ok(command_timeout) = quorate_settings::duration::parse(&value.to_yaml())
         {
             timeout = timeout.min(command_timeout);
         }
-        probe.text("every", &settings::duration::show(every));
-        probe.text("timeout", &settings::duration::show(timeout));
+        probe.text("every", &quorate_settings::duration::show(every));
+        probe.text("timeout", &quorate_settings::duration::show(timeout));
 
         for (ours, theirs) in [("fails", "fall"), ("rises", "rise")] {
             let count = self.number(definition, theirs, 1.0, [1.0, 100.0]);

@@ -15,8 +15,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_config::settings;
-use quorate_config::settings::service::{self, Step};
+use quorate_settings::service::{self, Step};
 
 use self::instance::ServiceDraft;
 use self::syntax::{Directive, Parser, ReadFile};
@@ -300,8 +299,8 @@ fn unconverted_lines(file: &Directive) -> Vec<String> {
 /// Returns `None` for zero, and for text that is not a number.
 fn duration(seconds: &str) -> Option<String> {
     let span = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
-    let span = span.min(settings::duration::LONGEST);
+    let span = span.min(quorate_settings::duration::LONGEST);
     // `as_millis` truncates, so add half a millisecond to round.
     let millis = u64::try_from((span + Duration::from_micros(500)).as_millis()).ok()?;
-    (millis > 0).then(|| settings::duration::show(Duration::from_millis(millis)))
+    (millis > 0).then(|| quorate_settings::duration::show(Duration::from_millis(millis)))
 }

@@ -2,7 +2,7 @@
 //! keywords of ip-route(8) in any order, and may also use the older keywords `gw`, `or` and `to` of
 //! keepalived.conf(5).
 
-use quorate_config::settings::route::ServiceRoute;
+use quorate_settings::route::ServiceRoute;
 
 /// The route keywords that prevent the conversion of a route. quorate does not support them, and
 /// they cannot simply be dropped: without them, the route would be a different one, or the kernel

@@ -12,7 +12,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use quorate_config::wire::environment::PATH;
+use quorate_wire::environment::PATH;
 
 use super::shell::{Callee, Language, ShellVariables, SimpleCommand, file_name, is_among};
 use super::syntax::Directive;

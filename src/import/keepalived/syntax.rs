@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub(super) use quorate_config::settings::split_words as words;
+pub(super) use quorate_settings::split_words as words;
 
 use crate::sources::Lookup;
 

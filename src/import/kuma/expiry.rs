@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::recipients::Recipients;
 use super::{Rows, Tables};

@@ -4,7 +4,7 @@
 
 use std::time::SystemTime;
 
-use quorate_config::settings::time;
+use quorate_settings::time;
 use quorate_system::{clock, time_zone};
 
 use crate::draft::{self, DAY_MINUTES, EntryDraft};

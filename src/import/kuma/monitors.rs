@@ -4,8 +4,8 @@
 //! If a check cannot test all that its monitor tested, `note_lost_evidence` or
 //! `note_lost_condition` records what is missing. Such a check is imported as paused.
 
-use quorate_config::settings::percent_encoding::percent_decoded;
 use quorate_monitor::settings::escape::Syntax;
+use quorate_settings::percent_encoding::percent_decoded;
 use regex_lite::escape;
 
 use super::{Tables, http, schedule};

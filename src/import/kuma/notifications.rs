@@ -1,6 +1,6 @@
 //! Converts a notification of uptime-kuma into a contact (server/notification-providers).
 
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::liquid;
 use crate::conversion::Drafted;

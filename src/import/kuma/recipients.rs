@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 
 use super::Tables;
 use crate::conversion::Conversion;

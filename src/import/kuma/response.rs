@@ -1,6 +1,6 @@
 //! Converts what an HTTP monitor expects of the response: status, keyword and JSON query.
 
-use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_settings::yaml_edit::YamlValue;
 use regex_lite::escape;
 
 use super::monitors::note_stricter;

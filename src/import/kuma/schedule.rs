@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 
 use crate::draft::EntryDraft;
 use crate::foreign::Foreign;

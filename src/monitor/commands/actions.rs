@@ -16,12 +16,12 @@ use quorate_cli::command::{
 use quorate_cli::input::invalid;
 use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_cli::terminal::width::sanitized;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::SCHEMA;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::as_ms;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::SCHEMA;
 
 use super::{ask, meant, report, window};
 use crate::daemon::control::MonitorRequest;

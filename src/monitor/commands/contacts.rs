@@ -9,9 +9,9 @@ use quorate_cli::query::selection::{SELECTING, Selection};
 use quorate_cli::terminal::console::Format;
 use quorate_cli::terminal::style::{Style, Tone};
 use quorate_cli::terminal::table::TextTable;
-use quorate_config::settings::names;
-use quorate_config::wire::control::SCHEMA;
+use quorate_settings::names;
 use quorate_system::failure::Exit;
+use quorate_wire::control::SCHEMA;
 use serde::Serialize;
 
 use crate::settings::{self, Monitoring, review};

@@ -26,11 +26,11 @@ use quorate_cli::edit::change::{self, Change, ChangeFlags};
 use quorate_cli::input::invalid;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format};
-use quorate_config::settings::keys::Mapping;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{assignment, cluster, spelling};
 use quorate_protocol::membership::MemberRole;
+use quorate_settings::keys::Mapping;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_settings::{assignment, cluster, spelling};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 

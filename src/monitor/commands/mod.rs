@@ -25,11 +25,11 @@ use quorate_cli::input::invalid;
 use quorate_cli::query::selection::Selection;
 use quorate_cli::query::watch::{self, Printable};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::same_in;
-use quorate_config::wire::control::{Request, Response};
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::suggest::same_in;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{Request, Response};
 use serde::de::DeserializeOwned;
 
 use crate::daemon::control::MonitorRequest;

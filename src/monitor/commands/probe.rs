@@ -16,19 +16,18 @@ use quorate_cli::edit::propose::require_secrets;
 use quorate_cli::input::{self, invalid};
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format, Outcome};
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::entries;
-use quorate_config::wire::control::SCHEMA;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::entries;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
+use quorate_wire::control::SCHEMA;
 
 use super::report;
 use crate::contact::phrases::shell_operand;
 use crate::daemon::control::MonitorRequest;
 use crate::formats::{ProbesReport, ReportedOutcome};
-use crate::settings::fragment;
-use crate::settings::{self, Monitoring, review};
+use crate::settings::{self, Monitoring, fragment, review};
 
 /// The maximum number of concurrent probe requests to a local daemon. It stays below that daemon's
 /// limit of 32 concurrent local clients.

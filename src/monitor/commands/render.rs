@@ -6,11 +6,11 @@ use core::time::Duration;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::style::{Style, Tone, round_trip, span};
 use quorate_cli::terminal::table::{TextTable, paragraph};
-use quorate_config::settings::duration;
-use quorate_config::settings::names::count;
-use quorate_config::wire::json;
-use quorate_config::wire::monitoring::{STATES, count_states};
-use quorate_config::wire::words::Word;
+use quorate_settings::duration;
+use quorate_settings::names::count;
+use quorate_wire::json;
+use quorate_wire::monitoring::{STATES, count_states};
+use quorate_wire::words::Word;
 
 use crate::daemon::recent_probes::RESULTS_MAX;
 use crate::formats::{

@@ -7,9 +7,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::command::{Parsed, action};
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{spelling, time};
 use quorate_protocol::time::as_ms;
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_settings::{spelling, time};
 use quorate_system::{clock, time_zone};
 use tz::TimeZone;
 

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_alerting::config::{CheckMode, CheckPolicy};
-use quorate_config::settings::host_port::HostPort;
-use quorate_config::settings::names;
 use quorate_probe::settings::probes::ProbeTarget;
 use quorate_protocol::text::Name;
+use quorate_settings::host_port::HostPort;
+use quorate_settings::names;
 
 use super::routes::ContactRoute;
 use crate::settings::{Check, Monitoring};

@@ -33,7 +33,7 @@ pub mod dependence;
 use std::time::Duration;
 
 use quorate_alerting::message::{ContactMessage, Notice, SendFailure, SendOutcome};
-use quorate_config::assessment::Impact;
+use quorate_assessment::Impact;
 use quorate_probe::client::ProbeContext;
 use quorate_system::poll::Deadline;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::record::{Incident, NoticeKind, Subject};
-use quorate_config::settings::host_port::HostPort;
+use quorate_settings::host_port::HostPort;
 
 use super::attempt::Attempt;
 use super::{SendContext, request_heartbeat, send_in};

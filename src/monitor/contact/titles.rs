@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_alerting::message::Notice;
 use quorate_alerting::record::{NoticeKind, Subject};
-use quorate_config::assessment::Impact;
+use quorate_assessment::Impact;
 
 use super::phrases::{self, name, verb};
 use super::wording::Wording;

@@ -2,9 +2,9 @@
 
 use quorate_alerting::message::Notice;
 use quorate_alerting::record::ReportCounts;
-use quorate_config::settings::names;
 use quorate_protocol::text::one_line;
 use quorate_protocol::time::WallTime;
+use quorate_settings::names;
 use quorate_system::time_zone;
 
 use super::phrases::{self, VALUE_BYTES_MAX};

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_alerting::record::NoticeKind;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Finding;
-use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Finding;
 
 use crate::contact::{self, SendPurpose, routes};
 use crate::daemon::service::Monitor;

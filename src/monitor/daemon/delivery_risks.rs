@@ -7,15 +7,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_alerting::record::NoticeKind;
-use quorate_config::settings::address::Address;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::monitoring::ObstacleReport;
-use quorate_config::wire::services::ServiceReport;
-use quorate_node::probes::files::system_file;
+use quorate_health::files::system_file;
 use quorate_probe::client::Client;
 use quorate_probe::settings::transport::Transport;
+use quorate_settings::address::Address;
 use quorate_system::poll::Deadline;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Effect;
+use quorate_wire::monitoring::ObstacleReport;
+use quorate_wire::services::ServiceReport;
 
 use crate::contact::dependence::AlertTopology;
 use crate::contact::routes::{self, ContactRoute};

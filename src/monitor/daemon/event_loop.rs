@@ -14,22 +14,21 @@ use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::ObservationBatch;
 use quorate_alerting::sending::dispatch::PermitRequest;
-use quorate_config::wire::attachment::has_incident_record;
 use quorate_protocol::text::Name;
 use quorate_supervisor::child_limits;
 use quorate_system::clock;
 use quorate_system::thread::lock;
+use quorate_wire::attachment::has_incident_record;
 
 use crate::daemon::committed::CommittedState;
-use crate::daemon::events;
 use crate::daemon::link::LinkAnswer;
 use crate::daemon::mastership::MonitorMastership;
 use crate::daemon::prober::Prober;
 use crate::daemon::recorder::Recorder;
 use crate::daemon::report_links::{RECEIPTS_KEPT, ReportLinks};
 use crate::daemon::self_watch::{ClusterSampler, small_nodes};
-use crate::daemon::sending;
 use crate::daemon::service::Monitor;
+use crate::daemon::{events, sending};
 use crate::settings::Check;
 
 /// The longest time for which the loop sleeps. The loop has to poll, because no event wakes it when

@@ -6,11 +6,11 @@ use std::time::Duration;
 use log::Level;
 use quorate_alerting::message::{ContactMessage, NoticeOutcome, SendOutcome};
 use quorate_alerting::record::{AddressFailure, ContactState, Incident, Record, Subject};
-use quorate_config::settings::{duration, names};
-use quorate_config::wire::codes::Code;
 use quorate_node::events::DaemonEvent;
-use quorate_node::events::logger::repeated;
+use quorate_settings::{duration, names};
 use quorate_system::clock;
+use quorate_system::logger::repeated;
+use quorate_wire::codes::Code;
 
 use crate::formats::NoticeState;
 

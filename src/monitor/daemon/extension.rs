@@ -4,22 +4,22 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::assessment::{self, SelfReports};
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::http::HttpSettings;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::yaml_edit::YamlEdit;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{Request, StatusReport};
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::monitoring::ObstacleReport;
-use quorate_config::wire::programs::ClusterPrograms;
-use quorate_config::wire::services::ServiceReport;
+use quorate_assessment::SelfReports;
 use quorate_node::control::Control;
 use quorate_node::extension::{Extension, ExtensionCall, ExtensionSpec, HttpRoutes};
 use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::membership::ClusterConfig;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::http::HttpSettings;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::yaml_edit::YamlEdit;
 use quorate_system::trusted_path::Owners;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{Request, StatusReport};
+use quorate_wire::findings::Finding;
+use quorate_wire::monitoring::ObstacleReport;
+use quorate_wire::programs::ClusterPrograms;
+use quorate_wire::services::ServiceReport;
 use serde::Deserialize;
 
 use crate::daemon::control::MonitorRequest;
@@ -93,7 +93,7 @@ impl Extension for Monitor {
     }
 
     fn examine_files(&self) -> Vec<Finding> {
-        self.missing_secrets().iter().map(assessment::alerts::finding).collect()
+        self.missing_secrets().iter().map(quorate_assessment::alerts::finding).collect()
     }
 
     fn secrets_in_files(&self) -> Result<Vec<String>, String> {

@@ -1,5 +1,5 @@
 //! The messages that nodes exchange for monitoring. They are sent in the frames of
-//! [`quorate_config::wire::peer_link`]. A frame can carry a payload of raw bytes after the message.
+//! [`quorate_wire::peer_link`]. A frame can carry a payload of raw bytes after the message.
 
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::message::Receipt;
@@ -7,9 +7,9 @@ use quorate_alerting::observation::ProbeResult;
 use quorate_alerting::probing::reports::ObservationBatch;
 use quorate_alerting::sending::dispatch::PermitRequest;
 use quorate_alerting::sending::quorum::QuorumAlert;
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{Position, Term};
+use quorate_wire::monitoring::ObstacleReport;
 use serde::{Deserialize, Serialize};
 
 /// A message from the node that opened the connection.

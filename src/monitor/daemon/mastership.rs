@@ -36,8 +36,6 @@ use quorate_alerting::coordinator::Coordinator;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::sending::dispatch::PermitRequest;
 use quorate_alerting::time::Now;
-use quorate_config::wire::attachment;
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_node::core::driver::{CachedRecord, Driver};
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{ClientReply, ClientRequest, EditOutcome};
@@ -46,16 +44,17 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 use quorate_protocol::types::Term;
 use quorate_system::thread::lock;
+use quorate_wire::attachment;
+use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::committed::CommittedState;
-use crate::daemon::events;
 use crate::daemon::link::{LinkAnswer, PeriodicSend};
 use crate::daemon::periodic_sends::PeriodicSends;
 use crate::daemon::received_beats::ReceivedBeat;
 use crate::daemon::report_links::ReportLinks;
-use crate::daemon::sending;
 use crate::daemon::service::Monitor;
 use crate::daemon::stored_record::encode_record;
+use crate::daemon::{events, sending};
 use crate::settings::Monitoring;
 
 /// How often the master re-evaluates checks and incidents (one step of the `Coordinator`) if

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use quorate_alerting::config::MonitorConfig;
 use quorate_alerting::record::{Incident, Subject};
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
+use quorate_settings::names;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Effect;
+use quorate_wire::monitoring::ObstacleReport;
 
 /// How long after a service's outage `quorate doctor` still suggests adding `needs` to the checks
 /// that failed with it.

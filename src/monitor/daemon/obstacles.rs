@@ -12,22 +12,21 @@ use std::cmp::Reverse;
 use quorate_alerting::config::{CheckPolicy, MonitorConfig};
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::{CheckState, FailureStreak, Subject, WHOLE_CLUSTER};
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Effect::{self, Expected, Risk};
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_probe::kinds::ProbeContext;
 use quorate_probe::settings::secret::Secret;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::text::Name;
+use quorate_settings::names;
 use quorate_system::time_zone;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Effect::{self, Expected, Risk};
+use quorate_wire::monitoring::ObstacleReport;
 
 use crate::daemon::MonitorView;
 use crate::daemon::report::{awaits_verdict_on_failure, current_result, time};
 use crate::daemon::windows::Windows;
-use crate::settings::cron;
 use crate::settings::secret_files::SecretFile;
-use crate::settings::{Monitoring, review};
+use crate::settings::{Monitoring, cron, review};
 
 /// The maximum number of reported obstacles with the same code. Further obstacles appear once the
 /// reported ones are fixed.

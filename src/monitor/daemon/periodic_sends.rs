@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_alerting::sending::dispatch;
-use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;
 use quorate_protocol::types::Term;
+use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
 
 use crate::daemon::link::{LinkAnswer, LinkRequest, PeriodicSend};

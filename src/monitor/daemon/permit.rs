@@ -15,14 +15,14 @@ use log::Level;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::record::AttemptId;
 use quorate_alerting::sending::dispatch::{PERMIT_MAX, PermitRequest};
-use quorate_config::wire::peer_link;
-use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, as_ms};
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::peer_link;
 
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};

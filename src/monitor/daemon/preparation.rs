@@ -11,11 +11,11 @@ use std::{fs, io};
 
 use log::Level;
 use quorate_alerting::record::NoticeKind;
-use quorate_node::events::logger::repeated;
 use quorate_probe::client::known_addresses::{LastAnswers, RECHECK_AFTER};
 use quorate_probe::client::{Client, DeliveryFallbacks};
 use quorate_probe::settings::transport::Transport;
 use quorate_system::atomic_file;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 

@@ -14,11 +14,11 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use quorate_alerting::checks::uplink;
 use quorate_alerting::record::currency::{RecordSpan, UptimeCounter};
 use quorate_alerting::record::{Record, Subject};
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{spawn, spawn_with_stack};
+use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::relay;
 use crate::daemon::service::{Monitor, MonitorView, STACK};

@@ -19,13 +19,13 @@ use quorate_alerting::probing::reports::NodeReport;
 use quorate_alerting::record::{
     CheckState, Incident, NoticeKind, Recipient, Subject, SubjectState,
 };
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
-use quorate_config::wire::words::Word;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_system::clock;
 use quorate_system::thread::lock;
+use quorate_wire::control::SCHEMA;
+use quorate_wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
+use quorate_wire::words::Word;
 
 use crate::daemon::received_beats::ReceivedBeat;
 use crate::daemon::recent_probes::{ProbeList, RecentProbe};

@@ -14,14 +14,13 @@ use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::Observation;
 use quorate_alerting::probing::reports::{BATCH_INTERVAL, ObservationBatch};
 use quorate_alerting::sending::dispatch::MESSAGES_MAX;
-use quorate_config::wire::{json, peer_link};
-use quorate_node::events::logger::repeated;
 use quorate_node::network::session::{Session, SessionError};
 use quorate_protocol::membership::Member;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::NodeId;
-use quorate_system::thread::lock;
-use quorate_system::thread::spawn;
+use quorate_system::logger::repeated;
+use quorate_system::thread::{lock, spawn};
+use quorate_wire::{json, peer_link};
 
 use crate::daemon::committed::CommittedState;
 use crate::daemon::link::LinkRequest;

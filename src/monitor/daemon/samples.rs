@@ -4,7 +4,7 @@
 //! A *finding* is a problem that `quorate status` reports. One finding can cause others. A root
 //! cause and its consequences form a *family*, and only the root cause opens an incident.
 //!
-//! These predicates of `quorate_config` classify a finding:
+//! These predicates of the crates `wire` and `assessment` classify a finding:
 //!
 //! | predicate | the finding |
 //! |---|---|
@@ -23,22 +23,22 @@ use quorate_alerting::cluster::services::{
     OutageCause, ServiceCondition, ServiceSample, TRANSITION_MAX,
 };
 use quorate_alerting::record::{IncidentCause, Subject};
-use quorate_config::assessment::{
+use quorate_assessment::{
     Causes, GAVE_UP, SelfReports, advice_for_failure, advice_for_wait, awaits_pull,
     is_about_obstacle, is_about_probe,
 };
-use quorate_config::settings::duration;
-use quorate_config::settings::main_service::ROLLOUT_WITHIN;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::{Effect, Finding};
-use quorate_config::wire::programs::{ClusterPrograms, ProgramState};
-use quorate_config::wire::services::{
-    Endurance, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
-};
 use quorate_protocol::membership::Override;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_settings::duration;
+use quorate_settings::main_service::ROLLOUT_WITHIN;
 use quorate_system::clock;
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::{Effect, Finding};
+use quorate_wire::programs::{ClusterPrograms, ProgramState};
+use quorate_wire::services::{
+    Endurance, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+};
 
 /// How long a node may go without fetching a changed service definition (`quorate service pull`)
 /// before an incident is opened. The delay keeps a routine update from causing an alert.

@@ -19,16 +19,16 @@ use quorate_alerting::cluster::roster::{
     ClusterSample, Roster, UnsupportedFeatures, VoterLink, VoterSample,
 };
 use quorate_alerting::sending::quorum::{QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_node::core::driver::Driver;
-use quorate_node::events::logger::repeated;
 use quorate_protocol::holders::HolderReports;
 use quorate_protocol::membership::{Member, Override};
 use quorate_protocol::status::PeerStatus;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 use quorate_protocol::types::NodeId;
+use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::service::Monitor;
 

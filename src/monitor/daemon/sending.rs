@@ -21,7 +21,7 @@ use quorate_alerting::message::{ContactMessage, Receipt, SendFailure, SendOutcom
 use quorate_alerting::record::{NoticeKind, SendAttempt};
 use quorate_alerting::sending::delivery;
 use quorate_alerting::sending::dispatch::{PERMIT_INTERVAL, PermitRequest};
-use quorate_config::assessment::Impact;
+use quorate_assessment::Impact;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::poll::Deadline;

@@ -32,7 +32,6 @@ use quorate_alerting::probing::reports::ReportTable;
 use quorate_alerting::record::currency::Confirmation;
 use quorate_alerting::record::{Incident, Record, Subject};
 use quorate_alerting::time::Now;
-use quorate_config::wire::attachment::has_incident_record;
 use quorate_node::control::Control;
 use quorate_node::core::driver::{Driver, Notice};
 use quorate_node::extension::ExtensionContext;
@@ -44,8 +43,8 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 use quorate_protocol::types::{Position, Term};
 use quorate_system::clock;
-use quorate_system::thread::lock;
-use quorate_system::thread::spawn_with_stack;
+use quorate_system::thread::{lock, spawn_with_stack};
+use quorate_wire::attachment::has_incident_record;
 
 use crate::daemon::committed::{CommittedState, ShownState};
 use crate::daemon::contact_watch::ContactEvidence;

@@ -7,10 +7,10 @@ use miniz_oxide::deflate::core::{
 };
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
 use quorate_alerting::record::Record;
-use quorate_config::wire::attachment::incident_record;
-use quorate_config::wire::chunks::chunks;
-use quorate_config::wire::codec::quoted;
 use quorate_protocol::types::Label;
+use quorate_wire::attachment::incident_record;
+use quorate_wire::chunks::chunks;
+use quorate_wire::codec::quoted;
 
 /// The size limit for a record as JSON, in bytes. It allows for the maximum number of incidents,
 /// each with all contacts as recipients.

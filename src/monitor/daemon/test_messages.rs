@@ -6,10 +6,10 @@ use quorate_alerting::config::CheckPolicy;
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::NoticeKind;
-use quorate_config::settings::masks;
-use quorate_config::wire::codec::quoted;
 use quorate_protocol::text::Name;
+use quorate_settings::masks;
 use quorate_system::thread::lock;
+use quorate_wire::codec::quoted;
 
 use crate::contact::rehearsal::Rehearsal;
 use crate::contact::{self, SendPurpose};

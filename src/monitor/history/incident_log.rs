@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_alerting::policy::retention;
 use quorate_alerting::record::{Incident, Record};
-use quorate_config::wire::json;
 use quorate_protocol::time::WallTime;
+use quorate_wire::json;
 
 use crate::history::block::{HASH_START, hash};
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use quorate_alerting::checks::beats::{BeatPolicy, BeatSchedule, JobScheduler};
 use quorate_alerting::config::{CheckMode, CheckPolicy};
-use quorate_config::settings::duration::LONGEST;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
+use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::duration::LONGEST;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{
     Key, Kind, Release, Spelling, Type, choice, duration, hours, keys, seconds,
 };
-use quorate_config::settings::reader::{Field, Table};
-use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::reader::{Field, Table};
 
 use super::cron;
 

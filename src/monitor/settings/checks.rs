@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_alerting::config::{CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Severity};
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
-    entries, hours, keys, millis, seconds, text,
-};
-use quorate_config::settings::probe_kinds::{self, WARNING, WARNING_IS};
-use quorate_config::settings::reader::{Field, Table};
-use quorate_config::settings::suggest;
 use quorate_probe::settings::probes::{self, Probe, ProbeTarget};
 use quorate_probe::settings::secret::Secret;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::text::{Name, one_line};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{
+    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
+    entries, hours, keys, millis, seconds, text,
+};
+use quorate_settings::probe_kinds::{self, WARNING, WARNING_IS};
+use quorate_settings::reader::{Field, Table};
+use quorate_settings::suggest;
 
 use super::{ENTRY_NAME, NAME, beats, definition};
 

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use quorate_alerting::config::{CONTACTS_MAX, ContactPolicy};
 use quorate_alerting::record::identity::Definition;
-use quorate_config::settings::duration::parse as parse_duration;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
-    millis, seconds, text,
-};
-use quorate_config::settings::reader::{Field, Table};
-use quorate_config::settings::suggest;
 use quorate_probe::settings::secret::{Login, Secret};
 use quorate_probe::settings::transport::{INSECURE, PROXY, TRUST, Transport};
 use quorate_protocol::text::Name;
+use quorate_settings::duration::parse as parse_duration;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{
+    Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
+    millis, seconds, text,
+};
+use quorate_settings::reader::{Field, Table};
+use quorate_settings::suggest;
 
 use super::providers::{ContactChannel, PROVIDERS, TOPIC};
 use super::request::{BEARER, HttpReceiver, SECRET_URL};

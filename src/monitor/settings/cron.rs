@@ -24,8 +24,8 @@ use croner::parser::{CronParser, FixedTimeRule, Year};
 use croner::{CivilDateTime, Cron, CronDateTime, CronError, Resolution, Weekday};
 use quorate_alerting::checks::beats::{BeatSchedule, Calendar, JobScheduler};
 use quorate_alerting::config::MonitorConfig;
-use quorate_config::settings::duration::LONGEST;
 use quorate_protocol::time::WallTime;
+use quorate_settings::duration::LONGEST;
 use tz::datetime::FoundDateTimeKind;
 use tz::{DateTime, TimeZone};
 

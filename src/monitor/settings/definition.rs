@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use quorate_alerting::record::identity::Definition;
-use quorate_config::settings::cluster::hash;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::Key;
-use quorate_config::settings::reader::Table;
-use quorate_config::settings::yaml::YamlNode;
 use quorate_protocol::text::Name;
+use quorate_settings::cluster::hash;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::Key;
+use quorate_settings::reader::Table;
+use quorate_settings::yaml::YamlNode;
 
 use super::NAME;
 

@@ -15,13 +15,11 @@ mod comparison;
 
 use std::time::Duration;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::spans::{Spans, Step};
-use quorate_config::settings::yaml::{self, YamlNode};
-use quorate_config::settings::yaml_edit::{
-    self, YamlEdit, YamlEditError, YamlValue, changes, entries,
-};
-use quorate_config::settings::{cluster, duration, masks, spelling};
+use quorate_settings::error::ConfigError;
+use quorate_settings::spans::{Spans, Step};
+use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, changes, entries};
+use quorate_settings::{cluster, duration, masks, spelling};
 
 use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
 

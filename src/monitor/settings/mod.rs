@@ -33,22 +33,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_alerting::config::{MonitorConfig, NAME_BYTES_MAX};
-use quorate_config::settings::cluster::{CORE_KEYS, ClusterDocument, SMALL_FILE};
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::extension::{Extension, NameKind, SectionContext, Sections};
-use quorate_config::settings::keys::{File, Key, Mapping, Secrecy, Type, text};
-use quorate_config::settings::reader::{Field, Table};
-use quorate_probe::settings::service_probes;
-use quorate_probe::settings::transport;
+use quorate_probe::settings::{service_probes, transport};
 use quorate_protocol::durable::Document;
 use quorate_protocol::text::{Name, one_line};
+use quorate_settings::cluster::{CORE_KEYS, ClusterDocument, SMALL_FILE};
+use quorate_settings::error::ConfigError;
+use quorate_settings::extension::{Extension, NameKind, SectionContext, Sections};
+use quorate_settings::keys::{File, Key, Mapping, Secrecy, Type, text};
+use quorate_settings::reader::{Field, Table};
 
 pub use checks::{CHECK, Check};
 pub(crate) use contacts::CONTACT;
 pub use contacts::{Contact, Heartbeat};
 pub use public::{PublicLink, PublicPage};
-pub use quorate_config::settings::command_policy::CommandPolicy;
 pub use quorate_probe::settings::probes::Probe;
+pub use quorate_settings::command_policy::CommandPolicy;
 pub use silences::Window;
 use web::WebSettings;
 

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::host_port::HostPort;
 use quorate_probe::settings::expect::Expectation;
 use quorate_probe::settings::probes::{HttpProbe, Probe, ProbeTarget, REDIRECTS_MAX, TcpProbe};
 use quorate_probe::settings::secret::Secret;
 use quorate_probe::settings::transport::Transport;
 use quorate_probe::settings::url::Url;
+use quorate_settings::host_port::HostPort;
 
 use super::{Check, Monitoring};
 

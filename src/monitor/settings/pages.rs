@@ -6,11 +6,11 @@
 //! main page. That holds even if the customer's page is removed, the group is misspelled, or a node
 //! runs an older release.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
-use quorate_config::settings::names::abridged;
-use quorate_config::settings::reader::{Field, Table};
 use quorate_protocol::text::Name;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
+use quorate_settings::names::abridged;
+use quorate_settings::reader::{Field, Table};
 
 use super::{Check, Monitoring, NAME, PublicPage};
 

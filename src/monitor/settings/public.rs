@@ -1,11 +1,11 @@
 //! The `public` key of cluster.yaml: the title, text, link and logo of the public status page.
 
 use base64ct::{Base64, Encoding};
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, Release, Spelling, Type, keys, mapping, text};
-use quorate_config::settings::reader::{Field, Table};
 use quorate_probe::settings::url::Url;
 use quorate_protocol::text::Name;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, Release, Spelling, Type, keys, mapping, text};
+use quorate_settings::reader::{Field, Table};
 
 use super::NAME;
 

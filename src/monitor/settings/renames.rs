@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_alerting::record::Record;
 use quorate_alerting::record::identity::Definition;
-use quorate_config::settings::names;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
+use quorate_settings::names;
 
 use super::parse;
 

@@ -1,11 +1,11 @@
 //! Types that describe an HTTP request to a contact's provider, and the expected response. This
 //! module does no I/O; `crate::contact` sends the requests.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Secrecy, Spelling, Type, keys, text};
-use quorate_config::settings::reader::{Field, Table};
 use quorate_probe::settings::secret::{Login, SECRET, Secret};
 use quorate_probe::settings::url::Url;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Secrecy, Spelling, Type, keys, text};
+use quorate_settings::reader::{Field, Table};
 use serde_json::Value;
 
 /// The maximum size of a response that is parsed as JSON. The response of a genuine provider is

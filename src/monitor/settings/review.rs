@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_alerting::config::NAME_BYTES_MAX;
-use quorate_config::settings::yaml::{self, YamlNode};
-use quorate_config::settings::yaml_edit::entries;
-use quorate_config::settings::{names, suggest, time};
 use quorate_protocol::text::{Name, one_line};
+use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml_edit::entries;
+use quorate_settings::{names, suggest, time};
 
 use super::Monitoring;
 use super::silences::WindowTime;
 
-pub(crate) use quorate_config::settings::suggest::meant;
+pub(crate) use quorate_settings::suggest::meant;
 
 /// A function that lists one kind of name, such as `check_names`.
 pub(crate) type NameList = fn(Option<&Monitoring>) -> Vec<&str>;

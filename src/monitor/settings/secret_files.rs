@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::spans::Step;
-use quorate_config::settings::yaml::YamlNode;
-use quorate_config::settings::yaml_edit::entries;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::text::Name;
+use quorate_settings::spans::Step;
+use quorate_settings::yaml::YamlNode;
+use quorate_settings::yaml_edit::entries;
 
 use super::Monitoring;
 

@@ -4,12 +4,12 @@
 use std::time::SystemTime;
 
 use quorate_alerting::config::MonitorConfig;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
-use quorate_config::settings::reader::{Field, Table};
-use quorate_config::settings::suggest;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
+use quorate_settings::reader::{Field, Table};
+use quorate_settings::suggest;
 
 use super::window_time::Recurrence;
 use super::{NAME, checks, window_spelling};

@@ -1,6 +1,6 @@
 //! The variables of message templates. contrib/doc/contacts.md explains their meanings.
 
-use quorate_config::settings::suggest;
+use quorate_settings::suggest;
 
 macro_rules! variables {
     ($($name:literal => $variant:ident,)*) => {

@@ -6,10 +6,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Release, Type, ValueType};
-use quorate_config::settings::reader::Field;
 use quorate_protocol::text::shortened;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Release, Type, ValueType};
+use quorate_settings::reader::Field;
 
 use super::escape::Syntax;
 use super::template_condition::TemplateCondition;

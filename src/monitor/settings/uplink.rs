@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use quorate_alerting::config::{CheckMode, MonitorConfig};
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Release};
-use quorate_config::settings::reader::Table;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Release};
+use quorate_settings::reader::Table;
 
 use super::{Check, ENTRY_NAME, checks};
 

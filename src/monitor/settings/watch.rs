@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use quorate_alerting::config::{MonitorConfig, WatchPolicy};
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, SWITCH, count, duration, hours, keys, seconds};
-use quorate_config::settings::reader::{self, Table};
 use quorate_protocol::membership::Membership;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, SWITCH, count, duration, hours, keys, seconds};
+use quorate_settings::reader::{self, Table};
 
 use super::checks;
 

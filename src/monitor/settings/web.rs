@@ -1,10 +1,10 @@
 //! The `web` key of cluster.yaml, which enables and configures the web interface.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
-use quorate_config::settings::reader::{Field, Table};
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::{Member, MemberRole, Membership};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
+use quorate_settings::reader::{Field, Table};
 
 use super::FullSections;
 

@@ -1,6 +1,6 @@
 //! Converts informal spellings of a maintenance window's days and times to the canonical form.
 
-use quorate_config::settings::spelling::{clock, zone};
+use quorate_settings::spelling::{clock, zone};
 
 use super::window_time::{Recurrence, WEEKDAYS};
 

@@ -6,26 +6,26 @@
 
 use quorate_alerting::cluster::services::ServiceCondition;
 use quorate_alerting::record::Subject;
+use quorate_assessment::{SelfReports, older};
 use quorate_cli::commands::service_watch::check_advice;
 use quorate_cli::query::render;
 use quorate_cli::terminal::style::Style;
-use quorate_config::assessment::{self, SelfReports, older};
-use quorate_config::settings::main_service::COMMAND_LINE;
-use quorate_config::settings::service;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{
+use quorate_monitor::daemon::samples::{sample, service_sample, service_samples};
+use quorate_settings::main_service::COMMAND_LINE;
+use quorate_settings::service;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{
     LinkState, OverrideReport, PeerReport, QuorumReport, RankReport, RankingReport, SaidReport,
     StatusReport,
 };
-use quorate_config::wire::findings::{Effect, Finding, SelfReport};
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport};
-use quorate_config::wire::programs::{FailingProgram, ProgramState};
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{
+use quorate_wire::findings::{Effect, Finding, SelfReport};
+use quorate_wire::frame::Class;
+use quorate_wire::monitoring::{MonitoringReport, ObstacleReport};
+use quorate_wire::programs::{FailingProgram, ProgramState};
+use quorate_wire::service_failure::ServiceFailure;
+use quorate_wire::services::{
     Endurance, LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
-use quorate_monitor::daemon::samples::{sample, service_sample, service_samples};
 
 use super::reports::{follower, full_disk, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
@@ -201,15 +201,15 @@ impl Scene {
         self.charlie().vote_ready = Some(false);
         let charlie_status =
             StatusReport { node: "charlie".into(), storage_failed: true, ..follower() };
-        self.report("charlie").findings = assessment::disk(&charlie_status, None);
+        self.report("charlie").findings = quorate_assessment::disk(&charlie_status, None);
     }
 
     /// Runs the assessment, and returns the status with its findings and summary.
     fn assessed(&mut self) -> StatusReport {
-        let own = assessment::disk(&self.status, None);
+        let own = quorate_assessment::disk(&self.status, None);
         self.report("bravo").findings.extend(own);
         let mut status = self.status.clone();
-        assessment::assess(&mut status, &self.reports, &self.obstacles);
+        quorate_assessment::assess(&mut status, &self.reports, &self.obstacles);
         status
     }
 
@@ -1112,7 +1112,8 @@ fn a_runner_that_stops_in_order_is_believed_and_one_that_hangs_is_not() {
 /// R301
 #[test]
 fn a_failing_program_covers_the_nodes_that_gave_it_up_but_no_other_missing_program() {
-    let gave_up = Finding::risk(Code::HeldBack, "", "").about(assessment::GAVE_UP).on("charlie");
+    let gave_up =
+        Finding::risk(Code::HeldBack, "", "").about(quorate_assessment::GAVE_UP).on("charlie");
     let mut scene = Scene::changed(|it| it.report("charlie").findings = vec![gave_up]);
     let causes = |scene: &mut Scene| -> Vec<String> {
         let findings = sample(&scene.assessed(), &scene.reports).findings;

@@ -4,12 +4,12 @@ use base64ct::{Base64, Encoding};
 use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate_alerting::config::CHECKS_MAX;
 use quorate_alerting::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
-use quorate_config::wire::attachment::{attach, has_incident_record, inherit, named, with_named};
-use quorate_config::wire::patch;
 use quorate_monitor::daemon::stored_record::{decode_record, encode_record};
 use quorate_protocol::message::{Message, Offer};
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Rng;
+use quorate_wire::attachment::{attach, has_incident_record, inherit, named, with_named};
+use quorate_wire::patch;
 
 use test_common::sample::document;
 

@@ -2,14 +2,13 @@
 //! doctor` suggests from past incidents.
 
 use quorate_alerting::record::{Incident, Subject};
-use quorate_config::assessment;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::{Effect, Weight};
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_monitor::daemon::missing_needs;
 use quorate_monitor::daemon::report::is_continued;
 use quorate_monitor::settings;
 use quorate_protocol::time::WallTime;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::{Effect, Weight};
+use quorate_wire::monitoring::ObstacleReport;
 use test_common::documents::committed;
 
 fn minute(count: u64) -> WallTime {
@@ -83,5 +82,5 @@ fn a_dependency_is_suggested_for_checks_that_failed_at_the_address_of_a_service(
 #[test]
 fn the_suggestion_of_a_dependency_is_only_a_notice() {
     let obstacle = ObstacleReport::new(Code::DependencyMissing, Effect::None, String::new());
-    assert_eq!(assessment::alerts::finding(&obstacle).weight, Weight::Notice);
+    assert_eq!(quorate_assessment::alerts::finding(&obstacle).weight, Weight::Notice);
 }

@@ -14,6 +14,6 @@ mod uptime_history;
 use test_common::reports;
 
 test_common::before_tests!({
-    quorate_config::settings::extension::install(&crate::settings::EXTENSION);
+    quorate_settings::extension::install(&crate::settings::EXTENSION);
     quorate_cli::commands::install(&[crate::commands::CAPABILITY]);
 });

@@ -2,18 +2,18 @@
 
 use std::ffi::OsString;
 
+use quorate_assessment::alerts::outdated_voters;
 use quorate_cli::parse;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::style::Style;
 use quorate_cli::terminal::width::width;
-use quorate_config::assessment::alerts::outdated_voters;
-use quorate_config::settings::yaml_edit::{self, entries};
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::monitoring::MonitoringReport;
 use quorate_monitor::commands::ReportPeriod;
 use quorate_monitor::commands::entry::EntryCommand;
 use quorate_monitor::formats::{CheckReport, ChecksReport};
+use quorate_settings::yaml_edit::{self, entries};
 use quorate_system::clock::wall_text_of_seconds;
+use quorate_wire::control::StatusReport;
+use quorate_wire::monitoring::MonitoringReport;
 
 use super::reports::{follower, peer};
 use test_common::documents::SHOP;

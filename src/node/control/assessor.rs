@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use crossbeam_channel::{bounded, never, select};
-use quorate_config::assessment::{self, SelfReports};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::SelfReport;
+use quorate_assessment::SelfReports;
 use quorate_supervisor::child_limits;
 use quorate_system::clock::pause;
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::SelfReport;
 
 use super::Control;
 use crate::core::driver::Notice;
@@ -88,7 +88,7 @@ impl Control {
             last_report = own;
             if is_watched {
                 let reports = self.self_reports(last_report.clone());
-                assessment::assess(&mut status, &reports, &[]);
+                quorate_assessment::assess(&mut status, &reports, &[]);
                 self.extensions.iter().for_each(|it| it.observe_cluster(&status, &reports));
             }
 

@@ -4,17 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_config::settings;
-use quorate_config::wire::control::{
-    AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport,
-};
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::hello::SPOKEN;
-use quorate_config::wire::words::EventLevel;
 use quorate_protocol::durable::Document;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::oom;
+use quorate_wire::control::{AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport};
+use quorate_wire::findings::Finding;
+use quorate_wire::hello::SPOKEN;
+use quorate_wire::words::EventLevel;
 use rustix::process::{Resource, getrlimit};
 
 use crate::core::driver::{Driver, View};
@@ -69,7 +66,7 @@ impl DoctorFacts {
             has_guard: self.has_guard,
             uncontained: Vec::new(),
             obstacles: Vec::new(),
-            ignored: settings::ignored_settings(&document.config),
+            ignored: quorate_settings::ignored_settings(&document.config),
             status,
         }
     }

@@ -3,12 +3,12 @@
 
 use std::os::unix::net::UnixStream;
 
-use quorate_config::settings::{cluster, masks};
-use quorate_config::wire::control::Response;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::types::NodeId;
+use quorate_settings::{cluster, masks};
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::time_zone;
+use quorate_wire::control::Response;
 
 use super::{Control, refusal, report};
 use crate::control::operators::RemoteCaller;

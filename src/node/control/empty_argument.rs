@@ -4,9 +4,9 @@
 //! Such an argument counts as left out, so a deploy would end the program or its address unnoticed.
 //! Earlier releases accept these command lines, which is why the daemon does not refuse them.
 
-use quorate_config::settings::main_service;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Finding;
+use quorate_settings::main_service;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Finding;
 
 use crate::serve::ServeOptions;
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::control::Response;
-use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::effects::ClientRequest;
 use quorate_protocol::status::MasterSource;
 use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
+use quorate_wire::control::Response;
+use quorate_wire::words::HandoverOutcome;
 
 use super::{Control, report};
 

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::percent_encoding::percent_decoded;
-use quorate_config::settings::redact::redact;
-use quorate_config::settings::{masks, names};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{Response, SCHEMA};
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::jobs::{
-    JobChange, JobReport, JobRunReport, JobsReport, UNMASKED_BYTES_MAX, UtcOffsets,
-};
-use quorate_config::wire::monitoring::ObstacleReport;
-use quorate_config::wire::peer_link::{PeerAnswer, PeerJobRequest};
 use quorate_protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::NodeId;
+use quorate_settings::percent_encoding::percent_decoded;
+use quorate_settings::redact::redact;
+use quorate_settings::{masks, names};
 use quorate_system::{clock, time_zone};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{Response, SCHEMA};
+use quorate_wire::findings::Effect;
+use quorate_wire::jobs::{
+    JobChange, JobReport, JobRunReport, JobsReport, UNMASKED_BYTES_MAX, UtcOffsets,
+};
+use quorate_wire::monitoring::ObstacleReport;
+use quorate_wire::peer_link::{PeerAnswer, PeerJobRequest};
 
 use super::{Control, busy, refusal};
 use crate::core::driver::Driver;

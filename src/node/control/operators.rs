@@ -10,21 +10,20 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 
 use log::Level;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::operators::{Operator, Permission};
-use quorate_config::wire::codec::quoted;
-use quorate_config::wire::control::{ErrorReport, Request, Response};
-use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
 use quorate_protocol::types::{NodeId, Pin};
-use quorate_system::thread::lock;
-use quorate_system::thread::spawn;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::operators::{Operator, Permission};
+use quorate_system::logger::repeated;
+use quorate_system::thread::{lock, spawn};
+use quorate_wire::codec::quoted;
+use quorate_wire::control::{ErrorReport, Request, Response};
+use quorate_wire::control_frame::{self, ControlFrameError};
 
 use super::client_limit::ClientLimit;
 use super::{Control, permissions, report};
-use crate::events::logger::repeated;
 use crate::extension::{Extension, ExtensionCall};
 use crate::network::operator_handler::OperatorHandler;
 use crate::workload::connection::FRAME_WITHIN;

@@ -14,30 +14,27 @@ use std::path::Path;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::assessment;
-use quorate_config::settings::extension;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::settings::http::HTTP_DEFAULT;
-use quorate_config::settings::{names, node};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::{Finding, SelfReport, Weight};
 use quorate_protocol::durable::Document;
 use quorate_protocol::outlook::NextStep;
 use quorate_protocol::status::{CurrentRole, Status};
+use quorate_settings::hooks::HookName;
+use quorate_settings::http::HTTP_DEFAULT;
+use quorate_settings::{config_files, extension, names, node};
 use quorate_system::interfaces::{Interface, Interfaces, NetworkView, is_link_local};
+use quorate_system::logger::repeated;
 use quorate_system::neighbours::hardware_text;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 use quorate_system::{clock, routes, trusted_path};
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::{Finding, SelfReport, Weight};
 
 use super::Control;
 use crate::core::driver::View;
 use crate::core::hook_results::HookFailure;
 use crate::core::objections::ObjectionSource;
-use crate::events::logger::repeated;
 use crate::membership::joining_members;
-use crate::storage::config_files;
 use crate::workload::usual_programs;
 
 /// The normal interval between examinations of the machine's files and network.
@@ -178,7 +175,7 @@ impl Control {
     }
 
     /// Returns the report about this node that is shared with its peers. `status` must be the plain
-    /// status, before `assessment::assess` has added findings to it.
+    /// status, before `quorate_assessment::assess` has added findings to it.
     pub(super) fn self_report(&self, view: &View, status: &StatusReport) -> SelfReport {
         let Examination { network, files, hardware, next_hops, .. } =
             lock(&self.examination).clone();
@@ -256,7 +253,7 @@ impl Control {
 
         // Start with the disk, because a full or failed disk may be the cause of other findings.
         let writing_ms = self.doctor_facts.writing_ms(clock::now());
-        let mut findings = assessment::disk(status, writing_ms);
+        let mut findings = quorate_assessment::disk(status, writing_ms);
         let disk = findings.iter().find(|it| it.is(Code::SpaceLow) || it.is(Code::DiskBad));
 
         let services = self.services.iter().flat_map(|it| it.findings(disk)).collect();
@@ -448,7 +445,7 @@ fn findings_of_past_terms(protocol_status: &Status, hook_findings: &[Finding]) -
         let message =
             format!("{node} gave up mastership, because a hook or a program kept failing");
         let advice = format!("repair that, then try it with quorate transfer {node}");
-        Finding::risk(Code::HeldBack, message, advice).about(assessment::GAVE_UP)
+        Finding::risk(Code::HeldBack, message, advice).about(quorate_assessment::GAVE_UP)
     });
 
     let called_off = has_failed_to_undo.then(|| {

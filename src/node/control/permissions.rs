@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::operators::Permission;
-use quorate_config::settings::service::STOPPED_KEY;
-use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::settings::{cluster, masks};
-use quorate_config::wire::control::Request;
-use quorate_config::wire::jobs::JobChange;
-use quorate_config::wire::services::ServiceRequest;
 use quorate_protocol::durable::Document;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::operators::Permission;
+use quorate_settings::service::STOPPED_KEY;
+use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_settings::{cluster, masks};
+use quorate_wire::control::Request;
+use quorate_wire::jobs::JobChange;
+use quorate_wire::services::ServiceRequest;
 
 use crate::extension::Extension;
 

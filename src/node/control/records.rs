@@ -5,15 +5,15 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::extension::has_unread_sections;
-use quorate_config::settings::masks;
-use quorate_config::wire::control::{EventReport, HistoryEnd, Request, Response};
-use quorate_config::wire::control_frame::ControlFrameError;
-use quorate_config::wire::document_archive::{self, Archive};
-use quorate_config::wire::history::EventLog;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::extension::has_unread_sections;
+use quorate_settings::masks;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Interest, wait};
+use quorate_wire::control::{EventReport, HistoryEnd, Request, Response};
+use quorate_wire::control_frame::ControlFrameError;
+use quorate_wire::document_archive::{self, Archive};
+use quorate_wire::history::EventLog;
 
 use super::operators::RemoteCaller;
 use super::{Control, refusal};

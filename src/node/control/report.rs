@@ -7,14 +7,6 @@ mod failover;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_config::settings::duration;
-use quorate_config::wire::control::{
-    ClockReport, FailbackReport, MasterReport, NewcomerReport, OverrideReport, PeerReport,
-    QuorumReport, RoomReport, SCHEMA, SaidReport, StatusReport,
-};
-use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::services::ServiceReport;
-use quorate_config::wire::words::Word;
 use quorate_protocol::effects::ChangeReason;
 use quorate_protocol::holders::HolderReports;
 use quorate_protocol::membership::{ClusterConfig, Override};
@@ -24,7 +16,15 @@ use quorate_protocol::status::{
     TermEnd,
 };
 use quorate_protocol::types::NodeId;
+use quorate_settings::duration;
 use quorate_system::clock;
+use quorate_wire::control::{
+    ClockReport, FailbackReport, MasterReport, NewcomerReport, OverrideReport, PeerReport,
+    QuorumReport, RoomReport, SCHEMA, SaidReport, StatusReport,
+};
+use quorate_wire::json::milliseconds;
+use quorate_wire::services::ServiceReport;
+use quorate_wire::words::Word;
 
 use self::failover::failover_blockers;
 use crate::core::driver::View;

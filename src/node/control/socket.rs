@@ -14,6 +14,7 @@ use std::time::Duration;
 use log::Level;
 use quorate_system::atomic_file::folder_of;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger::repeated;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, Waker, wait_with_waker};
 use quorate_system::thread::lock;
@@ -23,8 +24,6 @@ use quorate_system::users;
 use rustix::fs::{Gid, Mode};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use rustix::process::{getegid, geteuid};
-
-use crate::events::logger::repeated;
 
 /// The maximum length of the socket path. The kernel accepts 107 bytes, and the temporary path
 /// needs room for its suffix.

@@ -1,11 +1,10 @@
 //! Assembles the reports for `quorate status` and `quorate doctor` from the daemon's components.
 
-use quorate_config::assessment;
-use quorate_config::settings::cluster;
-use quorate_config::wire::control::{FactsReport, StatusReport};
-use quorate_config::wire::monitoring::ObstacleReport;
+use quorate_settings::cluster;
 use quorate_system::clock;
 use quorate_system::thread::lock;
+use quorate_wire::control::{FactsReport, StatusReport};
+use quorate_wire::monitoring::ObstacleReport;
 
 use super::Control;
 use crate::control::report::{self, StatusInputs};
@@ -40,7 +39,7 @@ impl Control {
         own.findings.extend(joining_members::unfinished_founding(&view.committed));
 
         let reports = self.self_reports(own);
-        assessment::assess(&mut status, &reports, &obstacles);
+        quorate_assessment::assess(&mut status, &reports, &obstacles);
         (status, obstacles)
     }
 

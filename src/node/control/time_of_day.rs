@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::peer_link::{PeerAnswer, PeerJobRequest};
 use quorate_protocol::jobs::{JOB_RECORD, JobRecord};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
+use quorate_settings::names;
 use quorate_system::clock;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Finding;
+use quorate_wire::peer_link::{PeerAnswer, PeerJobRequest};
 
 use super::Control;
 

@@ -5,10 +5,10 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::codes::Code;
 use quorate_protocol::effects::{ClockFault, Event};
+use quorate_settings::hooks::HookName;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
 
 use crate::events::{DaemonEvent, describe};
 use crate::storage::histogram::Histogram;

@@ -3,7 +3,7 @@
 
 use std::sync::Mutex;
 
-use quorate_config::settings::hooks::{HookName, Hooks};
+use quorate_settings::hooks::{HookName, Hooks};
 use quorate_system::thread::lock;
 
 /// The state of the hooks at one moment.

@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard};
 use quorate_protocol::fitness::{Fitness, ServiceFitness, Unfitness};
 use quorate_protocol::types::Label;
 
-pub use quorate_config::wire::objections::ObjectionSource;
+pub use quorate_wire::objections::ObjectionSource;
 
 /// One reason why this node should not be master.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,13 +2,13 @@
 //! per revision.
 //!
 //! The oldest files are removed when the archive is full. See
-//! [`quorate_config::wire::document_archive`] for the format. The archive serves administrators;
+//! [`quorate_wire::document_archive`] for the format. The archive serves administrators;
 //! the election protocol does not depend on it.
 
 use std::io;
 
-use quorate_config::wire::control::DocumentReport;
-use quorate_config::wire::document_archive::{self, BYTES_MAX, DIRECTORY, DOCUMENTS_MAX};
+use quorate_wire::control::DocumentReport;
+use quorate_wire::document_archive::{self, BYTES_MAX, DIRECTORY, DOCUMENTS_MAX};
 
 use super::files::Folder;
 

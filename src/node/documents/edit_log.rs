@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::names;
-use quorate_config::settings::yaml::{self, YamlNode};
-use quorate_config::settings::yaml_edit::entries::name_of;
 use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_settings::names;
+use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml_edit::entries::name_of;
 
 use super::export::FILE;
 use crate::membership::author;

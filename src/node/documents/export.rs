@@ -26,10 +26,10 @@
 use std::fmt::Write;
 use std::io;
 
-use quorate_config::settings::masks;
-use quorate_config::wire::codec::{BODY_MAX, hash_of};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{Hash, Position, Term};
+use quorate_settings::masks;
+use quorate_wire::codec::{BODY_MAX, hash_of};
 use rustix::fs::Mode;
 
 use super::files::{FileText, Folder};

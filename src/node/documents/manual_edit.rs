@@ -12,26 +12,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::credentials::{self, Credentials};
-use quorate_config::settings::{self, cluster, destination, masks};
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::codes::{self, Code};
-use quorate_config::wire::document_archive::Archive;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
 use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::Hash;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::credentials::{self, Credentials};
+use quorate_settings::{cluster, destination, masks};
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::time_zone;
+use quorate_wire::codec::hash_of;
+use quorate_wire::codes::{self, Code};
+use quorate_wire::document_archive::Archive;
 
 use super::export::{Export, MINE, REJECTED};
 use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, next_action};
 use super::voter_support;
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::membership::{author, revocations};
 
 /// The delay before cluster.yaml is checked again, in two cases: the file was blank, or the master
@@ -274,7 +274,7 @@ impl ManualEdits {
         };
         let owner = file.owner;
         let bytes_hash = hash_of(&file.bytes);
-        let text = settings::text(file.bytes, &file_name);
+        let text = quorate_settings::text(file.bytes, &file_name);
 
         let is_blank = |text: &String| text.chars().all(|c| c == '\0' || c.is_whitespace());
         if text.as_ref().is_ok_and(is_blank) {

@@ -25,24 +25,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::DocumentReport;
-use quorate_config::wire::control::PositionReport;
-use quorate_config::wire::control::SCHEMA;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Position;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
+use quorate_wire::control::{DocumentReport, PositionReport, SCHEMA};
 
 use self::export::{Export, FILE};
 use self::file_watch::FileWatch;
 use self::files::Folder;
 use self::manual_edit::{AFTER_FAILURE, ManualEdits};
-use crate::core::document_queue::DocumentQueue;
-use crate::core::document_queue::WAITING_MAX;
+use crate::core::document_queue::{DocumentQueue, WAITING_MAX};
 use crate::core::driver::Driver;
-use crate::events::logger::repeated;
 use crate::membership::revocations;
-use crate::storage::state_dir::StateDir;
 
 /// How long a changed file must stay untouched before it is read.
 const QUIET: Duration = Duration::from_secs(1);

@@ -4,14 +4,13 @@
 //! That voter would still store the new cluster.yaml, but could not become master any more (R44).
 //! Each key and value of cluster.yaml declares the [`Release`] that it needs.
 
-use quorate_config::settings::Requirement;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::keys::Release;
-use quorate_config::settings::names;
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::keys::Release;
+use quorate_settings::{Requirement, names};
+use quorate_wire::hello::FeatureLevel;
 
 use crate::core::driver::Driver;
 

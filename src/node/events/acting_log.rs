@@ -41,10 +41,10 @@ use log::Level;
 use quorate_protocol::types::{Moment, NodeId, Term};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger::repeated;
 use rustix::fs::{FileType, Mode, OFlags};
 
 use crate::events::async_writer::{self, LineFormat, LineWriter, Writer};
-use crate::events::logger::repeated;
 
 /// The handle through which the driver appends lines to the acting log.
 #[derive(Clone, Debug)]

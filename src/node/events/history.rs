@@ -1,7 +1,7 @@
 //! The event history, which keeps important events for weeks in two files of limited size in the
 //! state directory.
 //!
-//! See [`quorate_config::wire::history`] for the reader. The files are not flushed to disk, so the
+//! See [`quorate_wire::history`] for the reader. The files are not flushed to disk, so the
 //! latest lines may be missing after a power failure. The election protocol does not depend on
 //! them.
 
@@ -11,10 +11,10 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::OwnedFd;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::EventReport;
-use quorate_config::wire::history::{FILE, FILE_BYTES_MAX};
 use quorate_protocol::types::{NodeId, Term};
+use quorate_wire::codes::Code;
+use quorate_wire::control::EventReport;
+use quorate_wire::history::{FILE, FILE_BYTES_MAX};
 use rustix::fs::{FileType, Mode, OFlags, fstat, openat};
 
 use crate::events::async_writer::{self, LineFormat, LineWriter, Writer};

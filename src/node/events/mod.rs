@@ -1,6 +1,6 @@
 //! The daemon's events: their severity and text, and a ring buffer of the most recent ones.
 //!
-//! [`quorate_config::wire::codes`] defines the stable names of the events.
+//! [`quorate_wire::codes`] defines the stable names of the events.
 //!
 //! A *subscriber* (or *follower*) is a reader of new events, such as the `event` hook. Each
 //! subscriber has a bounded channel. If that channel is full, events are dropped for that
@@ -10,7 +10,6 @@ pub mod acting_log;
 pub(crate) mod async_writer;
 pub mod history;
 pub(crate) mod log_levels;
-pub mod logger;
 pub(crate) mod transient;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -19,13 +18,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
-use quorate_config::settings::names;
-use quorate_config::wire::codes::{self, Code, Severity};
-use quorate_config::wire::control::{ChangeReport, ComparedReport, EventReport, SCHEMA};
 use quorate_protocol::effects::{ComparedPosition, ElectionTiming, Event};
 use quorate_protocol::message::VoteRefusal;
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{NodeId, Term};
+use quorate_settings::names;
+use quorate_wire::codes::{self, Code, Severity};
+use quorate_wire::control::{ChangeReport, ComparedReport, EventReport, SCHEMA};
 
 use crate::events::history::History;
 

@@ -4,15 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
-use quorate_config::settings::duration;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::environment;
+use quorate_health::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
+use quorate_health::schedule;
 use quorate_protocol::types::Moment;
+use quorate_settings::duration;
+use quorate_settings::node::NodeSettings;
 use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::{clock, sandbox, trusted_path};
-
-use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
-use crate::probes::schedule;
+use quorate_wire::environment;
 
 /// The environment variables of a command, as pairs of name and value.
 pub type Environment = Vec<(String, String)>;

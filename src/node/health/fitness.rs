@@ -7,12 +7,14 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::control::{FreshnessReport, HealthReport};
+use quorate_health::command::CommandRunner;
+use quorate_health::rise_fall::RiseFall;
 use quorate_protocol::effects::{Fitness, Input};
 use quorate_protocol::types::Moment;
+use quorate_settings::node::NodeSettings;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::thread::spawn;
+use quorate_wire::control::{FreshnessReport, HealthReport};
 
 use crate::core::driver::Driver;
 use crate::core::objections::Objections;
@@ -20,9 +22,7 @@ use crate::events::DaemonEvent;
 use crate::health::HealthWatch;
 use crate::health::command::{Environment, PeriodicCommand};
 use crate::health::freshness::Freshness;
-use crate::health::rise_fall::RiseFall;
 use crate::input_sink::InputSink;
-use crate::probes::command::CommandRunner;
 use crate::workload::hardware_watchdog::HardwareWatchdog;
 use crate::workload::survivors::Survivors;
 

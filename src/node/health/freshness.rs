@@ -6,14 +6,14 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crossbeam_channel::Receiver;
-use quorate_config::wire::control::FreshnessReport;
-use quorate_config::wire::json::milliseconds;
+use quorate_health::position::parse_position;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
+use quorate_wire::control::FreshnessReport;
+use quorate_wire::json::milliseconds;
 
 use crate::core::objections::Objections;
 use crate::health::command::PeriodicCommand;
-use crate::probes::position::parse_position;
 
 /// The source of the data position.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -7,24 +7,22 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crossbeam_channel::Receiver;
-use quorate_config::wire::codes::{Code, Severity};
-use quorate_config::wire::control::HealthReport;
-use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::words::Vocabulary;
+use quorate_health::rise_fall::{Health, RiseFall};
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
+use quorate_wire::codes::{Code, Severity};
+use quorate_wire::control::HealthReport;
+use quorate_wire::json::milliseconds;
+use quorate_wire::words::Vocabulary;
 
 use crate::core::objections::{Objection, ObjectionSource, Objections};
 use crate::events::DaemonEvent;
 use crate::health::command::PeriodicCommand;
 
-pub(crate) mod rise_fall;
 pub mod fitness;
 pub mod freshness;
 pub mod command;
-
-use rise_fall::{Health, RiseFall};
 
 /// The reason that is shown for this node being unfit to be master before the health command's
 /// first result.

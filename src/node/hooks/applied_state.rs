@@ -14,10 +14,10 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use log::Level;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::thread::spawn;
 use serde_json::{Value, json};
 
-use crate::events::logger::repeated;
 use crate::hooks::context::HookRole;
 use crate::hooks::invocation::hook_of;
 use crate::hooks::scheduler::State;

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_config::settings::hooks::Hooks;
-use quorate_config::settings::node::NodeSettings;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::{UndoReport, UndoState};
+use quorate_settings::hooks::Hooks;
+use quorate_settings::node::NodeSettings;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::thread::lock;
 

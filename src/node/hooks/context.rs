@@ -6,9 +6,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_config::settings::hooks::ArgvStyle;
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::{environment as names, json};
+use quorate_settings::hooks::ArgvStyle;
+use quorate_wire::control::SCHEMA;
+use quorate_wire::{environment as names, json};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
 use log::Level;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::control::EventReport;
 use quorate_protocol::types::Term;
+use quorate_settings::hooks::HookName;
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
+use quorate_wire::control::EventReport;
 
 use crate::core::driver::Driver;
 use crate::events::EventStream;
-use crate::events::logger::repeated;
 use crate::hooks::config::HookConfig;
 use crate::hooks::invocation::{HookTrigger, InvocationBuilder, role_of};
 use crate::hooks::outcome::{self, HookOutcome};

@@ -22,22 +22,21 @@ use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
 use log::Level;
-use quorate_config::settings::hooks::{HookName, OnFail};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::EventReport;
-use quorate_config::wire::history::EventLog;
 use quorate_protocol::fence_target::{FenceTarget, SeenChange};
 use quorate_protocol::takeover::{FencePolicy, Takeover, TakeoverStep};
 use quorate_protocol::types::{NodeId, Term};
+use quorate_settings::hooks::{HookName, OnFail};
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
+use quorate_wire::codes::Code;
+use quorate_wire::control::EventReport;
+use quorate_wire::history::EventLog;
 
 use crate::core::driver::{Driver, RecordUpdateError};
 use crate::core::lease_holders::ActivationGate;
-use crate::events::DaemonEvent;
-use crate::events::EventStream;
-use crate::events::logger::repeated;
+use crate::events::{DaemonEvent, EventStream};
 use crate::hooks::config::HookConfig;
 use crate::hooks::context::HookRole;
 use crate::hooks::invocation::{HookTrigger, InvocationBuilder};

@@ -5,13 +5,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_config::settings::hooks::{HookName, Hooks};
-use quorate_config::wire::codes::{self, Code};
 use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::types::Term;
+use quorate_settings::hooks::{HookName, Hooks};
 use quorate_supervisor::hooks::messages::HookSpec;
-use quorate_system::clock;
-use quorate_system::trusted_path;
+use quorate_system::{clock, trusted_path};
+use quorate_wire::codes::{self, Code};
 
 use crate::hooks::context::{HookContext, HookRole};
 use crate::hooks::scheduler::State;

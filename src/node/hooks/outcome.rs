@@ -1,9 +1,9 @@
 //! Reports the exit status and the output of hooks, in the log and as events.
 
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::codes::Code;
+use quorate_settings::hooks::HookName;
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::sandbox;
+use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
 use crate::core::hook_results::HookFailure;

@@ -4,9 +4,8 @@
 //! hooks to another address. The new `backup` hook would not remove the old address. The cleanup
 //! therefore runs the old `backup` hook first, and then the new one.
 
-use quorate_config::settings::hooks::Hooks;
-
-use crate::runner::each;
+use quorate_runner::each;
+use quorate_settings::hooks::Hooks;
 
 /// The maximum number of pairs of `master` and `backup` commands that are remembered. The limit is
 /// rarely reached: reloads would have to change the `master` command this many times within one

@@ -49,24 +49,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::codes::Code;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
 use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoReport;
+use quorate_settings::hooks::HookName;
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::hooks::messages::HookCommand;
 use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::ProcessTree;
 use quorate_system::clock;
 use quorate_system::interfaces::InterfaceEvents;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Interest, wait_for_waker, wait_with_waker};
+use quorate_wire::codes::Code;
 
 use crate::core::driver::{Driver, Notice};
 use crate::core::lease_holders::{HolderId, LeaseSpan, LeaseUpdate, StopTime};
 use crate::core::objections::{ObjectionSource, Objections};
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::hooks::applied_state::{self, AppliedState};
 use crate::hooks::config::{HookConfig, lock_file, policy};
 use crate::hooks::descendants::Descendants;

@@ -6,7 +6,7 @@
 use std::io;
 use std::time::Duration;
 
-use quorate_config::settings::hooks::HookName;
+use quorate_settings::hooks::HookName;
 use quorate_supervisor::channel::ChannelMessage;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;

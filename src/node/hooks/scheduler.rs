@@ -77,10 +77,10 @@ mod check_results;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_config::settings::hooks::{HookName, OnFail};
 use quorate_protocol::takeover::HOOK_RETRIES;
 use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoState;
+use quorate_settings::hooks::{HookName, OnFail};
 
 use self::check_results::CheckResults;
 

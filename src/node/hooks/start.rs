@@ -7,9 +7,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_config::settings::hooks::Hooks;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::paths::Paths;
+use quorate_settings::hooks::Hooks;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::paths::Paths;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::zombies;

@@ -6,7 +6,7 @@
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
-use quorate_config::wire::http::HttpRequest;
+use quorate_wire::http::HttpRequest;
 
 /// The number of bytes that are kept from the start of the body. At least as many are kept from the
 /// end.

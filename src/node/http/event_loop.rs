@@ -13,12 +13,12 @@ use std::net::{IpAddr, Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::http::{self, HttpError, HttpRequest, HttpResponse, Method};
 use quorate_system::clock::{self, pause};
 use quorate_system::epoll::{Epoll, Wants};
 use quorate_system::log_throttle::LogThrottle;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::spawn;
+use quorate_wire::http::{self, HttpError, HttpRequest, HttpResponse, Method};
 use rustix::process::{Resource, getrlimit};
 use rustls::{ServerConfig, ServerConnection};
 

@@ -6,8 +6,8 @@
 
 use std::net::IpAddr;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::node::NodeSettings;
+use quorate_settings::address::Address;
+use quorate_settings::node::NodeSettings;
 
 /// The names that every machine uses for itself.
 const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];

@@ -6,16 +6,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{EventReport, SCHEMA, StatusReport};
-use quorate_config::wire::history::EventLog;
-use quorate_config::wire::json::{self, milliseconds};
-use quorate_config::wire::pages::{
-    ClusterReport, ConfigElection, ConfigNode, ConfigReport, ConfigTiming, MemberReport, PastReport,
-};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Failback, Member};
+use quorate_settings::names;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{EventReport, SCHEMA, StatusReport};
+use quorate_wire::history::EventLog;
+use quorate_wire::json::{self, milliseconds};
+use quorate_wire::pages::{
+    ClusterReport, ConfigElection, ConfigNode, ConfigReport, ConfigTiming, MemberReport, PastReport,
+};
 
 use crate::events::Stamp;
 

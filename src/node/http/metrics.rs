@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-use quorate_config::assessment::Causes;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{PeerReport, StatusReport};
-use quorate_config::wire::findings::Effect;
-use quorate_config::wire::programs::ProgramState;
-use quorate_config::wire::prometheus::Kind::{Counter, Gauge};
-use quorate_config::wire::prometheus::{Kind, PrometheusText, bool_value, seconds};
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_assessment::Causes;
 use quorate_protocol::durable::Document;
+use quorate_settings::hooks::HookName;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{PeerReport, StatusReport};
+use quorate_wire::findings::Effect;
+use quorate_wire::programs::ProgramState;
+use quorate_wire::prometheus::Kind::{Counter, Gauge};
+use quorate_wire::prometheus::{Kind, PrometheusText, bool_value, seconds};
+use quorate_wire::services::{ServiceReport, ServiceState};
 
 use crate::core::counters::Counts;
 use crate::hooks::outcome::RESULTS;

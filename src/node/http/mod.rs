@@ -40,16 +40,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
-use quorate_config::settings::http::{HTTP_DEFAULT, HttpListen};
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::http::{BEAT_PREFIX, HttpError, HttpRequest, HttpResponse, Method};
-use quorate_config::wire::json::{self, milliseconds};
-use quorate_config::wire::pages::{LaterReport, VerdictReport};
-use quorate_config::wire::prometheus;
+use quorate_settings::extension::{self, NEEDS_FULL_BUILD};
+use quorate_settings::http::{HTTP_DEFAULT, HttpListen};
+use quorate_settings::node::NodeSettings;
 use quorate_system::clock;
 use quorate_system::thread::spawn;
+use quorate_wire::control::SCHEMA;
+use quorate_wire::http::{BEAT_PREFIX, HttpError, HttpRequest, HttpResponse, Method};
+use quorate_wire::json::{self, milliseconds};
+use quorate_wire::pages::{LaterReport, VerdictReport};
+use quorate_wire::prometheus;
 
 use crate::control::Control;
 use crate::core::driver::Driver;

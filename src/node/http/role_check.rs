@@ -7,11 +7,11 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::words::Vocabulary;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
+use quorate_wire::words::Vocabulary;
 
 use crate::core::driver::Driver;
 use crate::core::snapshot::Snapshot;

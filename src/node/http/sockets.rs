@@ -5,8 +5,8 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest};
 use quorate_system::poll::{Deadline, Interest, wait};
+use quorate_wire::http::{BEAT_PREFIX, HttpRequest};
 
 use crate::http::body_excerpt;
 use crate::http::stream::ClientStream;

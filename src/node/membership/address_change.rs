@@ -10,12 +10,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::codes::{Code, Severity};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::types::{Hash, NodeId};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::poll::Deadline;
+use quorate_wire::codes::{Code, Severity};
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;

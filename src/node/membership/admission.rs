@@ -6,15 +6,15 @@
 
 use std::net::IpAddr;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
-use quorate_config::settings::names;
-use quorate_config::settings::pending_members::{Invite, PendingMembers};
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
-use quorate_config::wire::proof::kept;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{Hash, NodeId};
+use quorate_settings::address::Address;
+use quorate_settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
+use quorate_settings::names;
+use quorate_settings::pending_members::{Invite, PendingMembers};
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
+use quorate_wire::proof::kept;
 
 use crate::network::join_handler::{JoinAttempt, JoinRefusal};
 use crate::network::roll_call::Roll;

@@ -4,11 +4,11 @@
 //! describes what the daemon did on its own. This module also writes the author and the time into
 //! standby and maintenance entries.
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_protocol::durable::Byline;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_system::clock;
 use quorate_system::users::{self, name_of};
 

@@ -14,10 +14,10 @@ use quorate_protocol::holders::{HolderRecord, HolderReports};
 use quorate_protocol::takeover::{Takeover, TakeoverStep};
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 
 use crate::core::driver::{Driver, Notice, RecordUpdateError};
 use crate::core::lease_holders::ActivationGate;
-use crate::events::logger::repeated;
 
 /// The polling interval while a former master is listed as possibly holding resources. Polling is
 /// needed because no event reports that a former master has cleaned up.

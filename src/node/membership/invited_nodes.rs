@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::cluster::ClusterDocument;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
+use quorate_settings::cluster::ClusterDocument;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 

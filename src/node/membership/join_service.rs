@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::join::JoinAnswer;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, pause};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::join::JoinAnswer;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;

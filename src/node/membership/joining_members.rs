@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::names::listed;
-use quorate_config::settings::pending_members::{NEVER, PendingMember};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::NewcomerReport;
-use quorate_config::wire::findings::Finding;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{EARLIER_LEASE, Member, MemberRole};
 use quorate_protocol::status::{PeerStatus, Status};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::names::listed;
+use quorate_settings::pending_members::{NEVER, PendingMember};
+use quorate_wire::codes::Code;
+use quorate_wire::control::NewcomerReport;
+use quorate_wire::findings::Finding;
 
 use crate::network::ConnectionStatus;
 

@@ -17,21 +17,21 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use log::Level;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{KeyReport, SCHEMA};
-use quorate_config::wire::words::RotationState;
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{KeyReport, SCHEMA};
+use quorate_wire::words::RotationState;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::membership::propose;
 use crate::network::Network;
 use crate::network::keys::{KeyError, Keys};

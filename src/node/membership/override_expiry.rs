@@ -11,18 +11,18 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, TryRecvError};
 use log::Level;
-use quorate_config::settings::yaml_edit::YamlEdit;
-use quorate_config::wire::codes::{Code, Severity};
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{ClientReply, ClientRequest};
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::status::{CurrentRole, Ineligibility};
 use quorate_protocol::types::Hash;
+use quorate_settings::yaml_edit::YamlEdit;
 use quorate_system::clock::{self, Reading};
+use quorate_system::logger::repeated;
+use quorate_wire::codes::{Code, Severity};
 
 use crate::core::driver::{Driver, View};
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::membership::propose::{self, EditFailure};
 
 /// The interval between checks for expired entries.

@@ -9,15 +9,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_config::settings::names;
-use quorate_config::settings::pending_members::PendingMember;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::codes::Code;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
 use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
+use quorate_settings::pending_members::PendingMember;
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::poll::Deadline;
+use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;

@@ -3,11 +3,11 @@
 
 use std::fmt;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::yaml_edit::{self, YamlEdit};
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
+use quorate_settings::cluster;
+use quorate_settings::yaml_edit::{self, YamlEdit};
 
 use crate::core::driver::Driver;
 use crate::membership::author;

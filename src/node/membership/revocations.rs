@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::credentials::Credentials;
-use quorate_config::wire::attachment;
 use quorate_protocol::durable::Document;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::credentials::Credentials;
+use quorate_system::logger::repeated;
+use quorate_wire::attachment;
 
 use crate::core::driver::Driver;
-use crate::events::logger::repeated;
 
 /// The name of the replicated record that holds the list.
 const RECORD: &str = "revoked";

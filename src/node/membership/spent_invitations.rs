@@ -7,13 +7,13 @@
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::pending_members::{Invite, NEVER};
-use quorate_config::settings::yaml_edit::YamlEdit;
 use quorate_protocol::durable::Document;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::pending_members::{Invite, NEVER};
+use quorate_settings::yaml_edit::YamlEdit;
+use quorate_system::logger::repeated;
 
 use crate::core::driver::Driver;
-use crate::events::logger::repeated;
 use crate::membership::propose;
 
 const TRY_EVERY: Duration = Duration::from_millis(500);

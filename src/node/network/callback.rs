@@ -29,10 +29,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use quorate_config::wire::callback::{MAGIC, Ticket};
 use quorate_protocol::types::{ClusterId, NodeId, Pin};
 use quorate_system::poll::{Deadline, Interest, wait};
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::callback::{MAGIC, Ticket};
 use ring::rand::{SystemRandom, generate};
 use rustls::InvalidMessage;
 

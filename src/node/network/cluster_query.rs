@@ -27,21 +27,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::unbounded;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::wire::cluster_query::{
-    ClusterAnswer, ClusterQuery, Successor, disk_named, named, tag_of,
-};
-use quorate_config::wire::hello::FeatureLevel;
-use quorate_config::wire::proof::SessionNumber;
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::{Completion, Tag};
 use quorate_protocol::membership::Member;
 use quorate_protocol::recovery::Recovery;
 use quorate_protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
+use quorate_settings::cluster::ClusterDocument;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
+use quorate_wire::cluster_query::{
+    ClusterAnswer, ClusterQuery, Successor, disk_named, named, tag_of,
+};
+use quorate_wire::hello::FeatureLevel;
+use quorate_wire::proof::SessionNumber;
 use rustls::ClientConfig;
 
 pub(crate) use self::after_failure::{

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
 use log::Level;
-use quorate_config::settings::resolve::resolved;
 use quorate_protocol::types::Label;
+use quorate_settings::resolve::resolved;
 use quorate_system::connect::{Race, RaceEvent, in_words};
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 
-use crate::events::logger::repeated;
 use crate::network::outbox::Outbox;
 use crate::network::socket::{Lookup, look_up, prepare};
 use crate::network::stored_addresses::StoredAddresses;

@@ -7,11 +7,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_config::wire::cluster_query::ClusterAnswer;
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::Member;
 use quorate_system::clock::pause;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::cluster_query::ClusterAnswer;
 
 use crate::network::cluster_query::{Found, Origin, Question};
 use crate::network::observers::CALLS_MAX;

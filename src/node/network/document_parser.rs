@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use log::Level;
-use quorate_config::wire::codec;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::NodeId;
+use quorate_system::logger::repeated;
 use quorate_system::thread::spawn;
+use quorate_wire::codec;
 
-use crate::events::logger::repeated;
 use crate::input_sink::InputSink;
 use crate::network::state::NetworkState;
 

@@ -33,11 +33,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use quorate_config::wire::cluster_query::{ClusterAnswer, ClusterQuery};
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::hello::Hello;
-use quorate_config::wire::state_metadata::{DiskProgress, Former};
 use quorate_protocol::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict};
 use quorate_protocol::effects::Input;
 use quorate_protocol::founding::Lineage;
@@ -46,6 +41,11 @@ use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::clock;
 use quorate_system::thread::lock;
+use quorate_wire::cluster_query::{ClusterAnswer, ClusterQuery};
+use quorate_wire::codec::hash_of;
+use quorate_wire::codes::Code;
+use quorate_wire::hello::Hello;
+use quorate_wire::state_metadata::{DiskProgress, Former};
 
 use self::recoveries::Proved;
 use crate::events::DaemonEvent;

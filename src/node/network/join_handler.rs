@@ -7,10 +7,10 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use quorate_config::wire::join::{JoinAnswer, JoinRequest};
-use quorate_config::wire::proof::SessionNumber;
 use quorate_protocol::types::Pin;
 use quorate_system::poll::Deadline;
+use quorate_wire::join::{JoinAnswer, JoinRequest};
+use quorate_wire::proof::SessionNumber;
 use rustls::pki_types::CertificateDer;
 
 use crate::network::handshake_limit::Slot;

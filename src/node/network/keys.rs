@@ -348,7 +348,7 @@ fn read_protected_file(path: &Path, forbidden: u32) -> Result<Vec<u8>, KeyError>
 
     // An editor may have added a byte-order mark or Windows line endings. Remove them. Data that is
     // not text is returned unchanged.
-    Ok(quorate_config::settings::text(&bytes[..], "").map_or(bytes, String::into_bytes))
+    Ok(quorate_settings::text(&bytes[..], "").map_or(bytes, String::into_bytes))
 }
 
 /// Returns a function that turns an I/O error into a `KeyError::Write` for `path`.

@@ -2,8 +2,8 @@
 
 use std::{fmt, io};
 
-use quorate_config::wire::control::LinkState;
-use quorate_config::wire::hello::HelloError;
+use quorate_wire::control::LinkState;
+use quorate_wire::hello::HelloError;
 
 use crate::network::connect::ConnectError;
 use crate::network::session::SessionError;

@@ -13,8 +13,8 @@
 //! that is killed cannot do that.
 
 use log::Level;
-use quorate_config::wire::control::LinkState;
 use quorate_system::poll::Deadline;
+use quorate_wire::control::LinkState;
 
 use crate::events::log_levels::info_if;
 use crate::events::transient::{RETURN_WITHIN, SETTLE_WITHIN, START_WITHIN};

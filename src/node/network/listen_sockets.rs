@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
-use quorate_config::settings::resolve::resolved;
+use quorate_settings::resolve::resolved;
 use quorate_system::poll::{Deadline, Interest, wait_for_first};
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};

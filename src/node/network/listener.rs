@@ -13,14 +13,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::duplicate_detector::{HelloVerdict, PROBATION};
 use quorate_protocol::effects::Input;
 use quorate_protocol::message::{Heartbeat, HeartbeatAck, Message};
 use quorate_system::connect::in_words;
 use quorate_system::poll::{Deadline, Interest, wait, wait_for_any, wait_for_waker};
-use quorate_system::thread::lock;
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
+use quorate_wire::hello::FeatureLevel;
 use rustix::io::Errno;
 use rustls::pki_types::CertificateDer;
 

@@ -84,11 +84,11 @@ use crate::network::tls::Keys;
 use crate::storage::disk_metadata::DiskMetadata;
 use quorate_system::thread::{lock, spawn};
 
-use quorate_config::wire::findings::SelfReport;
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::message::Envelope;
 use quorate_protocol::types::{NodeId, Pin};
+use quorate_wire::findings::SelfReport;
 
 /// The settings with which `Network::start` is called.
 pub struct NetworkOptions {

@@ -4,11 +4,11 @@
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use quorate_config::settings::address::with_default_port;
-use quorate_config::wire::operator::{Greeting, KeyFile};
 use quorate_protocol::types::{NodeId, Pin};
+use quorate_settings::address::with_default_port;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
+use quorate_wire::operator::{Greeting, KeyFile};
 use rustls::ClientConfig;
 
 use crate::network::connect::{AddressHistory, ConnectOptions, Dialer, Sources};

@@ -6,8 +6,8 @@
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 
-use quorate_config::wire::operator::Greeting;
 use quorate_protocol::types::Pin;
+use quorate_wire::operator::Greeting;
 use rustls::pki_types::CertificateDer;
 
 use crate::network::handshake_limit::Slot;

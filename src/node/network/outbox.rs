@@ -16,10 +16,10 @@ use std::mem::discriminant;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_config::wire::codec::carries_document;
 use quorate_protocol::message::Message;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::thread::lock;
+use quorate_wire::codec::carries_document;
 
 /// The maximum number of queued messages for one peer.
 pub(crate) const CAPACITY: usize = 64;

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use quorate_config::wire::hello::{FeatureLevel, Hello, SPOKEN};
 use quorate_protocol::types::NodeId;
 use quorate_system::thread::lock;
+use quorate_wire::hello::{FeatureLevel, Hello, SPOKEN};
 
 /// The information that this node has about one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

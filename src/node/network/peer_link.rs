@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use quorate_config::wire::peer_link::PROTOCOL;
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::peer_link::PROTOCOL;
 use rustls::pki_types::CertificateDer;
 
 use crate::network::connect::{AddressHistory, ConnectOptions, Dialer};

@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
-use quorate_config::wire::patch::Holdings;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Hash;
 use quorate_system::thread::lock;
+use quorate_wire::patch::Holdings;
 
 /// The number of revisions of cluster.yaml that are cached. A patch is based on the revision that
 /// its receiver has, and that may be a few revisions behind.

@@ -12,14 +12,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::cluster_query::{ClusterAnswer, tag_of};
-use quorate_config::wire::state_metadata::Former;
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::meeting::{ASK_EVERY, DecisionWait, NOTICE_EVERY, Tag, Verdict};
 use quorate_protocol::membership::Member;
 use quorate_system::clock::pause;
 use quorate_system::failure::Failure;
 use quorate_system::poll::Deadline;
+use quorate_wire::cluster_query::{ClusterAnswer, tag_of};
+use quorate_wire::state_metadata::Former;
 
 use crate::network::cluster_query::{Found, Origin, OwnCluster, Question, ask_each};
 use crate::network::identity_checks::recoveries::{ends_for, verdict};

@@ -1,15 +1,15 @@
-//! Both sides of a roll call, whose messages [`quorate_config::wire::roll_call`] defines.
+//! Both sides of a roll call, whose messages [`quorate_wire::roll_call`] defines.
 //! The module `setup::gathering` decides what follows from the answers.
 
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use quorate_config::settings::peer_list::{ListedPeer, PeerList};
-use quorate_config::wire::roll_call::{
+use quorate_protocol::types::{NodeId, Pin};
+use quorate_settings::peer_list::{ListedPeer, PeerList};
+use quorate_system::poll::Deadline;
+use quorate_wire::roll_call::{
     Attendance, FoundingSecret, Prover, RollAnswer, RollCall, digest_of,
 };
-use quorate_protocol::types::{NodeId, Pin};
-use quorate_system::poll::Deadline;
 use rustls::ClientConfig;
 
 use crate::network::connect::{AddressHistory, ConnectOptions, Dialer, Sources};

@@ -11,13 +11,13 @@
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
-use quorate_config::wire::codec;
-use quorate_config::wire::delta::DeltaBase;
-use quorate_config::wire::frame::Class;
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::Message;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_system::thread::lock;
+use quorate_wire::codec;
+use quorate_wire::delta::DeltaBase;
+use quorate_wire::frame::Class;
 
 use crate::network::callback;
 use crate::network::outbound::PeerLink;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
-use quorate_config::settings::resolve::resolved;
+use quorate_settings::resolve::resolved;
 use quorate_system::thread::spawn;
 use rustix::net::sockopt;
 

@@ -32,15 +32,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use quorate_config::wire::findings::{Finding, SelfReport};
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::hello::{HTTP_ADDRESS_MAX, Hello};
 use quorate_protocol::durable::Identity;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::message::Envelope;
 use quorate_protocol::types::{Label, NodeId, Pin};
 use quorate_system::poll::Waker;
 use quorate_system::thread::lock;
+use quorate_wire::findings::{Finding, SelfReport};
+use quorate_wire::frame::Class;
+use quorate_wire::hello::{HTTP_ADDRESS_MAX, Hello};
 use ring::rand::{SecureRandom, SystemRandom};
 
 pub(crate) use self::inbound::InboundSession;

@@ -25,15 +25,11 @@ pub(crate) use crate::network::keys::KeyError;
 pub use crate::network::keys::Keys;
 
 use crate::network::keys::pin_of;
-use quorate_config::wire::cluster_query;
-use quorate_config::wire::codec::quoted;
-use quorate_config::wire::join;
-use quorate_config::wire::operator;
-use quorate_config::wire::peer_link;
-use quorate_config::wire::roll_call;
-use quorate_config::wire::token::Seed;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
+use quorate_wire::codec::quoted;
+use quorate_wire::token::Seed;
+use quorate_wire::{cluster_query, join, operator, peer_link, roll_call};
 
 /// The ALPN protocols that clients may use without being members. TLS accepts any key for these,
 /// and the handler of each protocol authorizes the client itself.

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::select;
-use quorate_config::wire::codes::Code;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::Member;
 use quorate_protocol::undo::UndoState;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::Signal;
+use quorate_wire::codes::Code;
 use signal_hook::consts::SIGINT;
 
 use super::{FLUSH_WITHIN, LOG_FLUSH_WITHIN, Parts, log_status, votes};

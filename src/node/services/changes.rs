@@ -1,9 +1,9 @@
 //! Describes the changes of the service record as events, so that the history of every node shows
 //! when a service was changed or interrupted, and on which node.
 
-use quorate_config::settings::main_service::COMMAND_LINE;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::services::{LocalService, ServiceRecord, ServiceState};
+use quorate_settings::main_service::COMMAND_LINE;
+use quorate_wire::codes::Code;
+use quorate_wire::services::{LocalService, ServiceRecord, ServiceState};
 
 use crate::events::DaemonEvent;
 

@@ -8,22 +8,22 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service;
-use quorate_config::wire::environment;
+use quorate_runner::files;
+use quorate_runner::main_program::MainProgram;
+use quorate_runner::record_file::RECORD_FILE;
+use quorate_settings::paths::Paths;
+use quorate_settings::service;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 use quorate_system::trusted_path::volume::{self, SharedTop};
 use quorate_system::trusted_path::{Owners, UntrustedPath};
+use quorate_wire::environment;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::INIT_RUNNER;
-use crate::events::logger::repeated;
-use crate::runner::main_program::MainProgram;
-use crate::runner::record_file::RECORD_FILE;
-use crate::runner::{self, files};
 
 /// The environment variable that selects who starts the service runner. The bundled init files set
 /// it to `init`, because they start the runner themselves.
@@ -52,7 +52,7 @@ pub(crate) fn check_place_of_program(paths: &Paths, top: SharedTop) -> Result<()
 
     files::refuse_main_file(&service::directory(&paths.config.path))
         .map_err(|why| Failure::new(Exit::Config, why))?;
-    check_directory(&runner::directory_of_child(paths), top).map_err(|why| {
+    check_directory(&quorate_runner::directory_of_child(paths), top).map_err(|why| {
         let message = format!("the node cannot run a program: {why}; or choose another --home");
         Failure::new(Exit::Permission, message)
     })
@@ -86,7 +86,7 @@ impl RunnerChild {
     pub(super) fn new(paths: &Paths, top: SharedTop, program: Option<MainProgram>) -> Self {
         Self {
             paths: paths.clone(),
-            directory: runner::directory_of_child(paths),
+            directory: quorate_runner::directory_of_child(paths),
             top,
             program,
             may_start: !is_left_to_init(),
@@ -99,7 +99,7 @@ impl RunnerChild {
 
     /// Returns whether a service runner that an earlier daemon started has left its record file.
     pub(super) fn has_record(paths: &Paths) -> bool {
-        runner::directory_of_child(paths).join(RECORD_FILE).exists()
+        quorate_runner::directory_of_child(paths).join(RECORD_FILE).exists()
     }
 
     pub(super) fn refusal(&self) -> Option<UntrustedPath> {
@@ -163,7 +163,11 @@ impl RunnerChild {
             ("--socket", &self.paths.socket.path),
         ];
         let mut command = Command::new("/proc/self/exe");
-        command.arg0("quorate").args([runner::NAME, "--child-of", &std::process::id().to_string()]);
+        command.arg0("quorate").args([
+            quorate_runner::NAME,
+            "--child-of",
+            &std::process::id().to_string(),
+        ]);
         for (flag, path) in paths {
             command.arg(flag).arg(path);
         }

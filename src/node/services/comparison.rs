@@ -21,21 +21,21 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::service::{ADDRESSES_MAX, SERVICES_MAX, is_name};
-use quorate_config::wire::peer_link::PeerServiceRequest;
-use quorate_config::wire::services::{
-    Endurance, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord, is_command_line,
-};
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::text::one_line;
+use quorate_settings::service::{ADDRESSES_MAX, SERVICES_MAX, is_name};
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, wait_for_waker};
 use quorate_system::thread::lock;
+use quorate_wire::peer_link::PeerServiceRequest;
+use quorate_wire::services::{
+    Endurance, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord, is_command_line,
+};
 
 use super::order::merged;
 use super::{Services, changes, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
-use crate::events::logger::repeated;
 use crate::workload::usual_programs;
 
 /// The delay before a change of this node's services is written to the replicated record. Services

@@ -9,13 +9,13 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_config::assessment::SelfReports;
-use quorate_config::settings::main_service;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::services::{AddressAnswers, ServiceReport, ServiceState};
+use quorate_assessment::SelfReports;
+use quorate_settings::main_service;
 use quorate_system::poll::Deadline;
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Finding;
+use quorate_wire::services::{AddressAnswers, ServiceReport, ServiceState};
 
 use super::Services;
 use super::missing_address::MainAddresses;

@@ -6,15 +6,13 @@
 
 use std::time::Duration;
 
-use quorate_config::assessment::older;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::{Finding, Weight};
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{
-    Endurance, LocalService, RunnerPhase, ServiceState, is_command_line,
-};
+use quorate_assessment::older;
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::{Finding, Weight};
+use quorate_wire::service_failure::ServiceFailure;
+use quorate_wire::services::{Endurance, LocalService, RunnerPhase, ServiceState, is_command_line};
 
 use super::{HANGING_RUNNER, NO_RUNNER, NOT_ACTING, Services, State};
 use crate::core::objections::ObjectionSource;

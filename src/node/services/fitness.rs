@@ -11,11 +11,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::names;
-use quorate_config::wire::services::RunnerReport;
 use quorate_protocol::fitness::{ServiceFitness, Unfitness};
 use quorate_protocol::runner::knowledge;
 use quorate_protocol::types::Label;
+use quorate_settings::names;
+use quorate_wire::services::RunnerReport;
 
 use super::{HANGING_RUNNER, NO_RUNNER, Services, State};
 use crate::core::objections::{Objection, ObjectionSource};

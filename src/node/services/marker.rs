@@ -13,9 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use log::Level;
 use quorate_system::atomic_file;
+use quorate_system::logger::repeated;
 use rustix::fs::{Mode, OFlags};
-
-use crate::events::logger::repeated;
 
 const NAME: &str = "services.used";
 

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::main_service::{NAME, ROLLOUT_WITHIN};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Finding;
+use quorate_settings::main_service::{NAME, ROLLOUT_WITHIN};
+use quorate_wire::codes::Code;
+use quorate_wire::findings::Finding;
 
 /// The addresses of `main` on a follower and on the master that runs it.
 pub(crate) struct MainAddresses<'a> {

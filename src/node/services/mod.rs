@@ -1,5 +1,5 @@
 //! The daemon's side of service management. The services themselves are run by a separate process,
-//! the service runner ([`crate::runner`]).
+//! the service runner ([`quorate_runner`]).
 //!
 //! This module sends the cluster's state to the runner, passes the runner's reports on to the
 //! election, and compares the services of all nodes.
@@ -31,36 +31,36 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use child::RunnerChild;
-use marker::CleanupMarker;
-use orphans::Orphans;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::main_service::{self, COMMAND_LINE, MainDefinition};
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service;
-use quorate_config::wire::markers::FILE_UNREAD;
-use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
-use quorate_config::wire::services::{
-    LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
-    ServiceReport, ServiceState,
-};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::runner::knowledge;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
+use quorate_runner::files;
+use quorate_runner::main_program::MainProgram;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::main_service::{self, COMMAND_LINE, MainDefinition};
+use quorate_settings::node::NodeSettings;
+use quorate_settings::paths::Paths;
+use quorate_settings::service;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 use quorate_system::trusted_path::UntrustedPath;
+use quorate_wire::markers::FILE_UNREAD;
+use quorate_wire::peer_link::{PeerAnswer, PeerServiceRequest};
+use quorate_wire::services::{
+    LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
+    ServiceReport, ServiceState,
+};
 
 use crate::core::driver::{CachedRecord, Driver, Notice, View};
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::peer_requests::PeerRequests;
-use crate::runner::files;
-use crate::runner::main_program::MainProgram;
+use child::RunnerChild;
+use marker::CleanupMarker;
+use orphans::Orphans;
 
 /// How long the daemon waits for the service runner to start after the first service is added. The
 /// same limit applies when it waits for the runner to read the service files.

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::effects::ClientRequest;
 use quorate_protocol::types::NodeId;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
+use quorate_wire::hello::FeatureLevel;
 
 use crate::core::driver::{Driver, View};
-use crate::events::logger::repeated;
 use crate::network::ConnectionStatus;
 
 /// The interval between handover requests to a master whose release cannot run services.

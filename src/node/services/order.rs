@@ -43,14 +43,14 @@
 //! - `NodeServices::has` and `LocalService::counts` ask whether the service affects the node's
 //!   fitness to be master. They accept an unread file, but not a newly added file that is invalid.
 
-use quorate_config::settings::main_service::NAME as MAIN;
-use quorate_config::settings::service::SERVICES_MAX;
-use quorate_config::wire::markers::FILE_UNREAD;
-use quorate_config::wire::services::{
-    LocalService, NodeServices, PositionSource, ServiceRecord, WantedService, is_command_line,
-};
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole, Membership};
 use quorate_protocol::runner::slow_failures::chain_after_report;
+use quorate_settings::main_service::NAME as MAIN;
+use quorate_settings::service::SERVICES_MAX;
+use quorate_wire::markers::FILE_UNREAD;
+use quorate_wire::services::{
+    LocalService, NodeServices, PositionSource, ServiceRecord, WantedService, is_command_line,
+};
 
 /// How many former definitions of a service are remembered. Definitions that a voter still has are
 /// remembered beyond this limit.

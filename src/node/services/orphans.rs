@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_config::wire::services::Holdings;
 use quorate_protocol::undo::UndoState;
+use quorate_wire::services::Holdings;
 
 use super::{Services, State};
 

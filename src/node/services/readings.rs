@@ -19,7 +19,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_config::wire::services::RunnerReport;
+use quorate_wire::services::RunnerReport;
 
 use super::State;
 

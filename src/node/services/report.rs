@@ -28,20 +28,20 @@
 
 use std::collections::BTreeSet;
 
-use quorate_config::settings::names;
-use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::ServiceProblem::{
-    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
-    Unreachable,
-};
-use quorate_config::wire::services::{
-    AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport,
-    ServiceProblem, ServiceRecord, ServiceReport, ServiceState, differs, is_command_line,
-};
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_protocol::status::{RankedMember, Status};
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
 use quorate_system::clock;
+use quorate_wire::service_failure::ServiceFailure;
+use quorate_wire::services::ServiceProblem::{
+    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
+    Unreachable,
+};
+use quorate_wire::services::{
+    AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport,
+    ServiceProblem, ServiceRecord, ServiceReport, ServiceState, differs, is_command_line,
+};
 
 use super::NO_RUNNER;
 use super::order::is_unread;

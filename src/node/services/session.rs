@@ -38,10 +38,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::Response;
-use quorate_config::wire::control_frame::{self, ControlFrameError};
-use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::services::{Holdings, RunnerMessage, RunnerOrder, Situation};
 use quorate_protocol::effects::Input;
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::runner::messages::MaintenanceKind;
@@ -52,6 +48,10 @@ use quorate_protocol::undo::UndoState;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_system::procfs::Process;
+use quorate_wire::control::Response;
+use quorate_wire::control_frame::{self, ControlFrameError};
+use quorate_wire::json::milliseconds;
+use quorate_wire::services::{Holdings, RunnerMessage, RunnerOrder, Situation};
 
 use self::sampler::Sampler;
 use super::{INIT_RUNNER, Services};

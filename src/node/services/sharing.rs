@@ -11,12 +11,12 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use quorate_config::settings::main_service::{self, MainDefinition};
-use quorate_config::settings::masks;
-use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
-use quorate_config::wire::services::{FileAnswer, FileNames, FileQuery, NodeServices, RunnerOrder};
 use quorate_protocol::membership::MemberRole;
+use quorate_settings::main_service::{self, MainDefinition};
+use quorate_settings::masks;
 use quorate_system::thread::lock;
+use quorate_wire::peer_link::{PeerAnswer, PeerServiceRequest};
+use quorate_wire::services::{FileAnswer, FileNames, FileQuery, NodeServices, RunnerOrder};
 
 use super::{NO_RUNNER, ORDERS_MAX, Services, State, comparison};
 use crate::peer_requests::ANSWER_LIMIT;

@@ -8,26 +8,24 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::settings::pending_members::{INVITE_TTL, Invite, NEVER};
-use quorate_config::settings::yaml_edit;
-use quorate_config::wire::environment::CLUSTER;
-use quorate_config::wire::proof::kept;
-use quorate_config::wire::token::Token;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{ClusterConfig, MemberRole};
 use quorate_protocol::types::NodeId;
+use quorate_settings::address::Address;
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::pending_members::{INVITE_TTL, Invite, NEVER};
+use quorate_settings::{config_files, yaml_edit};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::{atomic_file, clock};
+use quorate_system::{atomic_file, clock, logger};
+use quorate_wire::environment::CLUSTER;
+use quorate_wire::proof::kept;
+use quorate_wire::token::Token;
 
-use crate::events::logger;
 use crate::network::roll_call::Roll;
 use crate::setup::identity;
 use crate::setup::init::{self, InitOptions, InitPlan, own_address};
 use crate::setup::recovery::old_states;
-use crate::storage::config_files;
-use crate::storage::state_dir::StateDir;
 
 /// The name of the marker file, next to node.yaml, that records that this node has founded a
 /// cluster.

@@ -19,14 +19,14 @@ mod waiting_room;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::peer_list::ListedPeer;
-use quorate_config::wire::codec::quoted;
-use quorate_config::wire::roll_call::Attendance;
-use quorate_config::wire::token::TokenFrom;
 use quorate_protocol::types::NodeId;
+use quorate_settings::paths::Paths;
+use quorate_settings::peer_list::ListedPeer;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::codec::quoted;
+use quorate_wire::roll_call::Attendance;
+use quorate_wire::token::TokenFrom;
 use rustls::ClientConfig;
 
 use self::waiting_room::WaitingRoom;

@@ -9,15 +9,15 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::paths::STATE_FILE;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
+use quorate_settings::paths::STATE_FILE;
 use quorate_system::failure::{Exit, Failure};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::network::next_key::SpareKeys;
 use crate::network::tls::{KeyError, Keys};
 use crate::storage::RENEW;
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::STORAGE_FILE;
 
 /// The maximum size in bytes of the files that hold the storage id and the cluster id.

@@ -18,24 +18,23 @@ mod network_checks;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use quorate_config::settings::ConfigError;
-use quorate_config::settings::cluster::{self, parse_config};
-use quorate_config::settings::masks::masked;
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{Position, StorageId, Term};
+use quorate_settings::cluster::{self, parse_config};
+use quorate_settings::masks::masked;
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::{ConfigError, config_files};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::time_zone;
+use quorate_system::{logger, time_zone};
+use quorate_wire::state_metadata::StateMetadata;
 
 use self::network_checks::check_other_voters;
-use crate::events::logger;
 use crate::setup::recovery::{WAY_BACK, old_states, set_aside};
 use crate::setup::{identity, load_state, used_terms};
-use crate::storage::state_dir::StateDir;
+use crate::storage::machine_binding;
 use crate::storage::state_file::StateFile;
-use crate::storage::{config_files, machine_binding};
 
 pub(crate) use network_checks::{PATIENCE, check_port, other_file, sources};
 pub(crate) use node_settings::{Adjust, InitPlan, adjusted_plan, check_name, leave_loopback, plan};

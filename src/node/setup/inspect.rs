@@ -9,20 +9,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
-use quorate_config::settings::cluster::{ClusterDocument, parse_config};
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::settings::resolve::resolved;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster::{ClusterDocument, parse_config};
+use quorate_settings::node_file::read_settings;
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::resolve::resolved;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
 use serde::{Serialize, Serializer};
 
 use crate::network::listen_sockets::ListenSockets;
 use crate::setup::{identity, load_state};
-use crate::storage::node_file::read_settings;
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 
 pub use crate::storage::volume::Space;
@@ -56,7 +56,7 @@ pub struct FileFacts {
     /// The role that the file has for the node.
     pub purpose: Purpose,
     /// The path of the file.
-    #[serde(serialize_with = "quorate_config::wire::json::lossy_path")]
+    #[serde(serialize_with = "quorate_wire::json::lossy_path")]
     pub path: PathBuf,
     /// What exists at the path.
     pub found: Found,

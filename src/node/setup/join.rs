@@ -11,25 +11,26 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::cluster::{ClusterDocument, parse_config};
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::settings::resolve::resolved;
-use quorate_config::settings::{names, node};
-use quorate_config::wire::callback::Ticket;
-use quorate_config::wire::join::{JoinAnswer, JoinRequest};
-use quorate_config::wire::proof::Proof;
-use quorate_config::wire::token::{Seed, Token, TokenFrom, wipe};
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::StorageId;
+use quorate_settings::address::Address;
+use quorate_settings::cluster::{ClusterDocument, parse_config};
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::resolve::resolved;
+use quorate_settings::{config_files, names, node};
 use quorate_system::clock::pause;
 use quorate_system::connect::in_words;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger;
 use quorate_system::poll::Deadline;
+use quorate_wire::callback::Ticket;
+use quorate_wire::join::{JoinAnswer, JoinRequest};
+use quorate_wire::proof::Proof;
+use quorate_wire::token::{Seed, Token, TokenFrom, wipe};
 use rustls::ClientConfig;
 
-use crate::events::logger;
 use crate::membership::joining_members;
 use crate::network::callback::{self, OFFER_EVERY};
 use crate::network::connect::{
@@ -41,8 +42,6 @@ use crate::network::tls;
 use crate::network::tls::Keys;
 use crate::setup::identity;
 use crate::setup::init::{self, Adjust, CommandOutput, InitOptions, InitPlan};
-use crate::storage::config_files;
-use crate::storage::state_dir::StateDir;
 
 /// The pause between two rounds of attempts to contact the members that the token lists.
 pub(super) const ROUND_EVERY: Duration = Duration::from_millis(500);

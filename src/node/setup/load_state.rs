@@ -24,18 +24,19 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::cluster_query::{ClusterAnswer, SameCluster};
-use quorate_config::wire::state_metadata::{Binding, Former, StateMetadata};
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Durable, Identity};
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::{Claim, DecisionWait, Leadership, Standing, Tag, Verdict};
 use quorate_protocol::membership::Member;
 use quorate_protocol::recovery::Recovery;
 use quorate_protocol::types::{Pin, StorageId, Term};
+use quorate_settings::cluster::parse_config;
+use quorate_settings::node::NodeSettings;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::cluster_query::{ClusterAnswer, SameCluster};
+use quorate_wire::state_metadata::{Binding, Former, StateMetadata};
 
 use crate::network::callback::CALLS_WITHIN;
 use crate::network::cluster_query::{Found, Origin, OwnCluster, Question};
@@ -43,12 +44,10 @@ use crate::network::identity_checks::recoveries::{ends_for, is_end_of_cluster, i
 use crate::network::identity_checks::{founded_beside, refusal_by_older};
 use crate::network::recovery_watch::{announce_end, ask_former_voters};
 use crate::network::tls::Keys;
-use crate::setup::identity;
-use crate::setup::init;
 use crate::setup::recovery::old_states;
 use crate::setup::state_origin::StateOrigin;
+use crate::setup::{identity, init};
 use crate::storage::disk_metadata::DiskMetadata;
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 use crate::storage::{RENEW, machine_binding};
 

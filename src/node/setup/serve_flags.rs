@@ -6,18 +6,16 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use log::LevelFilter;
-use quorate_config::settings::http;
-use quorate_config::settings::node::{self, NodeSettings};
-use quorate_config::settings::peer_list::PeerList;
-use quorate_config::wire::environment::SECRET;
-use quorate_config::wire::roll_call::{FoundingSecret, SECRET_MIN};
-use quorate_config::wire::stray_secret;
-use quorate_config::wire::token::TokenFrom;
 use quorate_protocol::types::NodeId;
+use quorate_settings::node::{self, NodeSettings};
+use quorate_settings::peer_list::PeerList;
+use quorate_settings::{config_files, http};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::volume::SharedTop;
-
-use crate::storage::config_files;
+use quorate_wire::environment::SECRET;
+use quorate_wire::roll_call::{FoundingSecret, SECRET_MIN};
+use quorate_wire::stray_secret;
+use quorate_wire::token::TokenFrom;
 
 #[derive(Clone)]
 pub struct ServeFlags {

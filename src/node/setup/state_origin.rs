@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::wire::token::TokenFrom;
+use quorate_settings::config_files;
+use quorate_settings::paths::{Paths, STATE_FILE};
 use quorate_system::failure::{Exit, Failure};
-
-use crate::storage::config_files;
+use quorate_wire::token::TokenFrom;
 
 /// Where the daemon's state file came from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

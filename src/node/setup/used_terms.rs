@@ -7,19 +7,19 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
-use quorate_config::wire::codes::{Code, Severity};
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Document, Durable};
 use quorate_protocol::types::{ClusterId, Term};
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_system::clock::pause;
+use quorate_wire::codes::{Code, Severity};
+use quorate_wire::state_metadata::StateMetadata;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
 use crate::membership::propose::{self, EditFailure};
 use crate::setup::recovery::old_states;
 use crate::storage::disk_metadata::DiskMetadata;
-use crate::storage::state_dir::StateDir;
 
 /// The pause between attempts to edit cluster.yaml. Polling is needed because there is no
 /// notification when an edit becomes possible.

@@ -16,11 +16,11 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use quorate_config::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
 use quorate_protocol::meeting::{Exclusions, Tag};
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{NodeId, StorageId, Term};
 use quorate_system::thread::lock;
+use quorate_wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
 
 /// The metadata of the state file, shared between threads. It also tracks whether there are
 /// unwritten changes.

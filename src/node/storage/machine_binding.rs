@@ -22,13 +22,12 @@
 
 use std::path::Path;
 
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::state_metadata::Binding;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::types::StorageId;
+use quorate_settings::config_files;
+use quorate_wire::codec::hash_of;
+use quorate_wire::state_metadata::Binding;
 use rustix::fs::fstatfs;
-
-use crate::storage::config_files;
-use crate::storage::state_dir::StateDir;
 
 const MACHINE_FILE: &str = "/etc/machine-id";
 /// The file in which systemd stores a temporary machine-id for the current boot, if it has created

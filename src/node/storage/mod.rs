@@ -1,17 +1,11 @@
-//! Manages the state directory: writes the state file atomically, classifies write errors, and
-//! monitors free space. [`quorate_protocol`] decides which messages a node may still send after a
-//! write has failed.
+//! Reads and writes the state file by way of [`quorate_disk`], and monitors the disk's speed and free
+//! space. [`quorate_protocol`] decides which messages a node may still send after a write has
+//! failed.
 
-pub(crate) mod spare_file;
-pub(crate) mod changed_blocks;
 pub(crate) mod volume;
-pub mod write_error;
-pub mod config_files;
-pub(crate) mod node_file;
 pub(crate) mod disk_metadata;
 pub(crate) mod histogram;
 pub(crate) mod machine_binding;
-pub mod state_dir;
 pub mod state_file;
 pub(crate) mod write_latency;
 pub(crate) mod write_timeout;

@@ -30,26 +30,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded, select};
-use quorate_config::settings::paths::STATE_FILE;
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::codes::{Code, Severity};
-use quorate_config::wire::record::{self, RecordError};
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::spare_file::SpareFile;
+use quorate_disk::state_dir::{StateDir, UNFINISHED_FILE};
+use quorate_disk::write_error::{DiskVerdict, Step, WriteError};
 use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::Hash;
+use quorate_settings::paths::STATE_FILE;
 use quorate_system::clock::{self, Stopwatch};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::codec::hash_of;
+use quorate_wire::codes::{Code, Severity};
+use quorate_wire::record::{self, RecordError};
+use quorate_wire::state_metadata::StateMetadata;
 
 use crate::events::DaemonEvent;
 use crate::input_sink::InputSink;
 use crate::storage::disk_metadata::DiskMetadata;
-use crate::storage::spare_file::SpareFile;
-use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 use crate::storage::volume::SpaceChange;
-use crate::storage::write_error::{DiskVerdict, Step, WriteError};
 use crate::storage::write_timeout::WriteInProgress;
 
 /// The maximum size of a state file, in bytes.

@@ -4,8 +4,8 @@
 use std::os::fd::AsFd;
 use std::sync::{Mutex, MutexGuard};
 
-use quorate_config::wire::control::RoomReport;
 use quorate_system::thread::lock;
+use quorate_wire::control::RoomReport;
 use rustix::fs::StatVfs;
 use rustix::io::Errno;
 use serde::Serialize;

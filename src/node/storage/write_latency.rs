@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
-use quorate_config::wire::control::WritesReport;
 use quorate_system::thread::lock;
+use quorate_wire::control::WritesReport;
 
 use crate::storage::histogram::Histogram;
 

@@ -4,16 +4,16 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_config::settings::node;
+use quorate_health::position::parse_position;
+use quorate_health::rise_fall::{Health, RiseFall};
+use quorate_health::schedule;
 use quorate_node::core::objections::{Objection, ObjectionSource, Objections};
 use quorate_node::health::HealthWatch;
 use quorate_node::health::fitness::NodeHealth;
 use quorate_node::health::freshness::Freshness;
-use quorate_node::health::rise_fall::{Health, RiseFall};
-use quorate_node::probes::position::parse_position;
-use quorate_node::probes::schedule;
 use quorate_protocol::fitness::{Fitness, Unfitness};
 use quorate_protocol::types::Moment;
+use quorate_settings::node;
 
 use test_common::documents::saved;
 

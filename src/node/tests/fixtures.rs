@@ -1,12 +1,12 @@
 //! Re-exports the common test fixtures, and adds helpers that create a node's state in a test
 //! directory.
 
-use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_protocol::durable::Durable;
+use quorate_wire::state_metadata::StateMetadata;
 pub(crate) use test_common::fixtures::*;
 
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
+use quorate_disk::state_dir::StateDir;
 
 /// Creates the files of a node's state in a test directory.
 pub(crate) trait NodeStorage {

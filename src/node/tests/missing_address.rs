@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::main_service::ROLLOUT_WITHIN;
 use quorate_node::services::missing_address::MainAddresses;
+use quorate_settings::main_service::ROLLOUT_WITHIN;
 
 const ADDRESS: &str = "192.0.2.10";
 const OTHER: &str = "192.0.2.11";

@@ -24,9 +24,6 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use quorate_config::wire::codec::encode;
-use quorate_config::wire::frame::{Class, header};
-use quorate_config::wire::hello::Hello;
 use quorate_node::events::DaemonEvent;
 use quorate_node::input_sink::{ClusterState, InputSink};
 use quorate_node::network::tls::{self, Keys, PinnedKeys};
@@ -38,6 +35,9 @@ use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::message::{Envelope, Fetch, Message, Offer};
 use quorate_protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
 use quorate_system::poll::Deadline;
+use quorate_wire::codec::encode;
+use quorate_wire::frame::{Class, header};
+use quorate_wire::hello::Hello;
 use rustls::{ClientConnection, ServerConnection, StreamOwned};
 
 use test_common::loopback::unused_address;

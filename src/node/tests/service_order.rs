@@ -14,13 +14,13 @@
 //! | `reload` | a reload | if the node's previous file was the wanted definition |
 //! | `restart` | a start of the node | as for `reload`, unless the file is an earlier definition |
 
-use quorate_config::settings::main_service::COMMAND_LINE;
-use quorate_config::settings::service::SERVICES_MAX;
-use quorate_config::wire::markers::FILE_UNREAD;
-use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord, ServiceState};
 use quorate_node::services::order::merged;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::runner::slow_failures::SlowFailures;
+use quorate_settings::main_service::COMMAND_LINE;
+use quorate_settings::service::SERVICES_MAX;
+use quorate_wire::markers::FILE_UNREAD;
+use quorate_wire::services::{LocalService, NodeServices, ServiceRecord, ServiceState};
 
 use test_common::documents::{SHOP, parse_config};
 

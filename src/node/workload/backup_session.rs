@@ -16,14 +16,13 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame::{self, ControlFrameError};
-use quorate_config::wire::run_session::{GrantReport, SpanReport};
 use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::types::{Moment, Term};
-use quorate_system::clock;
 use quorate_system::poll::{Deadline, Interest, wait};
-use quorate_system::procfs;
+use quorate_system::{clock, procfs};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame::{self, ControlFrameError};
+use quorate_wire::run_session::{GrantReport, SpanReport};
 
 use crate::core::driver::Driver;
 use crate::core::lease_holders::HolderId;

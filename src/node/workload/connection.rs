@@ -5,9 +5,9 @@ use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use quorate_config::wire::control::Response;
-use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_system::clock;
+use quorate_wire::control::Response;
+use quorate_wire::control_frame::{self, ControlFrameError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// A stream wrapper that limits the transfer of one frame to `FRAME_WITHIN` in total, however

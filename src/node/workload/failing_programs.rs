@@ -10,10 +10,10 @@
 //! A program that works is forgotten, in any state. The states are replicated, because a deploy
 //! restarts the daemons and their clients.
 
-use quorate_config::wire::programs::{FailingProgram, FailingPrograms, ProgramState};
-use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::types::Term;
+use quorate_wire::programs::{FailingProgram, FailingPrograms, ProgramState};
+use quorate_wire::run_session::ProgramHealth;
 use serde::{Deserialize, Serialize};
 
 /// The failing programs, as part of the replicated record of programs.

@@ -13,18 +13,17 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::codes::Code;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::watchdog_device::WatchdogDevice;
+use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
-use crate::core::lease_holders::ActivationGate;
-use crate::core::lease_holders::CoreState;
+use crate::core::lease_holders::{ActivationGate, CoreState};
 use crate::core::objections::{ObjectionSource, Objections};
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::workload::watchdog_policy::{TIMEOUT_UNKNOWN, WatchdogAction, WatchdogPolicy};
 
 /// The pause before a failed ping or disarm is retried.

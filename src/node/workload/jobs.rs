@@ -31,9 +31,6 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::Level;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::jobs::{JobChange, JobVerdict};
-use quorate_config::wire::markers::SLOT_STARTED;
 use quorate_protocol::jobs::{
     self, Claim, JOB_RECORD, JOBS_MAX, JobOutcome, JobRecord, JobRun, RunEnd, RunId, SlotState,
 };
@@ -41,11 +38,14 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::jobs::{JobChange, JobVerdict};
+use quorate_wire::markers::SLOT_STARTED;
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 
 /// The pause after an attempt to commit, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);

@@ -1,6 +1,6 @@
 //! The daemon's side of the control connection with a client whose program runs only while this
 //! node is master. The client is a `quorate run` or the service runner. See
-//! [`quorate_config::wire::run_session`] for the protocol.
+//! [`quorate_wire::run_session`] for the protocol.
 //!
 //! Each connection is served by a *session* with its own thread, so a slow client delays no other.
 //! The session tells the client when the lease is granted or extended, and when to stop. The client
@@ -29,20 +29,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame::{self, ControlFrameError};
-use quorate_config::wire::jobs::JobStep;
-use quorate_config::wire::run_session::{GrantReport, KeptRun, ProgramHealth, SpanReport};
 use quorate_protocol::types::{Moment, Term};
+use quorate_system::logger::repeated;
 use quorate_system::pidfd::PidFd;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_system::{clock, procfs};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame::{self, ControlFrameError};
+use quorate_wire::jobs::JobStep;
+use quorate_wire::run_session::{GrantReport, KeptRun, ProgramHealth, SpanReport};
 
 use crate::core::driver::Driver;
 use crate::core::lease_holders::{
     HolderId, KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime,
 };
-use crate::events::logger::repeated;
 use crate::workload::connection::{FrameTimeout, send};
 use crate::workload::jobs::JobSession;
 use crate::workload::process_search;

@@ -17,7 +17,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::environment;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::types::Term;
 use quorate_system::cgroup::Cgroup;
@@ -26,6 +25,7 @@ use quorate_system::kill;
 use quorate_system::pidfd::PidFd;
 use quorate_system::procfs::{self, Process, Snapshot};
 use quorate_system::run_processes::{RunProcesses, supervisors_of};
+use quorate_wire::environment;
 
 use crate::workload::paused_groups::PausedGroups;
 use crate::workload::run_record::RecordedRun;

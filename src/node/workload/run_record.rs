@@ -21,8 +21,10 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use log::Level;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::procfs::Process;
 use quorate_system::thread::lock;
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, chmodat, fstat, openat, renameat, statat, unlinkat};
@@ -31,8 +33,6 @@ use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use crate::core::lease_holders::HolderId;
-use crate::events::logger::repeated;
-use crate::storage::state_dir::StateDir;
 
 /// The name of the file in the state directory.
 pub(crate) const FILE: &str = "processes.json";

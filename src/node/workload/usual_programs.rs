@@ -12,16 +12,16 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use quorate_config::settings::names;
-use quorate_config::wire::attachment;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::programs::{ClusterPrograms, ProgramState};
-use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Term;
+use quorate_settings::names;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::attachment;
+use quorate_wire::codes::Code;
+use quorate_wire::programs::{ClusterPrograms, ProgramState};
+use quorate_wire::run_session::ProgramHealth;
 use serde::{Deserialize, Serialize};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError, View};

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_config::settings::command_policy::CommandPolicy;
-use quorate_config::settings::node::NodeSettings;
-use quorate_node::probes::command::CommandRunner;
-use quorate_node::probes::files::{read_open_text, system_file};
+use quorate_health::command::CommandRunner;
+use quorate_health::files::{read_open_text, system_file};
 use quorate_protocol::time::WallTime;
+use quorate_settings::command_policy::CommandPolicy;
+use quorate_settings::node::NodeSettings;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;

@@ -28,8 +28,8 @@ use crate::settings::transport::Transport;
 
 pub(crate) use context::LargeBodyPermit;
 pub use context::{DeliveryFallbacks, ProbeContext};
-pub use quorate_node::probes::ClientError;
-pub(crate) use quorate_node::probes::FailedAttempt;
+pub use quorate_health::ClientError;
+pub(crate) use quorate_health::FailedAttempt;
 
 /// The parameters that all steps of one probe or one alert delivery share.
 #[derive(Clone, Copy)]

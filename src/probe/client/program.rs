@@ -6,17 +6,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_config::settings::command_policy::CommandPolicy;
-use quorate_config::wire::environment::PATH;
-use quorate_node::probes::command::ProbeCommand;
-use quorate_node::probes::files::system_file;
+use quorate_health::command::ProbeCommand;
+use quorate_health::files::system_file;
 use quorate_protocol::text::program_name;
+use quorate_settings::command_policy::CommandPolicy;
 use quorate_supervisor::oneshot::Ran;
 use quorate_system::account::Account;
 use quorate_system::installation::with_paths;
 use quorate_system::poll::Deadline;
-use quorate_system::trusted_path;
-use quorate_system::users;
+use quorate_system::{trusted_path, users};
+use quorate_wire::environment::PATH;
 
 use super::context::{ProbeContext, within};
 

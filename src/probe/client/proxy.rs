@@ -1,9 +1,9 @@
 //! Connections through an HTTP proxy, including its authentication.
 
 use base64ct::{Base64, Encoding};
-use quorate_config::settings::address::Address;
-use quorate_config::settings::host_port::HostPort;
-use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_settings::address::Address;
+use quorate_settings::host_port::HostPort;
+use quorate_settings::percent_encoding::percent_decoded;
 
 use super::stream::Stream;
 use super::{Client, ClientError, http};

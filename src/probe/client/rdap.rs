@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_config::settings::time;
+use quorate_settings::time;
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;

@@ -5,9 +5,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::resolve::resolved;
-use quorate_node::probes::files::system_file;
+use quorate_health::files::system_file;
+use quorate_settings::address::Address;
+use quorate_settings::resolve::resolved;
 use quorate_system::connect::interleave_families;
 use quorate_system::poll::Deadline;
 

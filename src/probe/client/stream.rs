@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_node::probes::tcp::connect;
+use quorate_health::tcp::connect;
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::{self, Deadline, Interest};
 use rustls::{ClientConnection, ProtocolVersion};

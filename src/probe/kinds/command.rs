@@ -4,9 +4,9 @@
 
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_alerting::observation::MEASUREMENTS_MAX;
-use quorate_config::settings::masks;
-use quorate_config::settings::probe_kinds::{CommandProbe, WarningIs};
 use quorate_protocol::text::one_line;
+use quorate_settings::masks;
+use quorate_settings::probe_kinds::{CommandProbe, WarningIs};
 use quorate_supervisor::oneshot::{ExitStatus, KEPT_BYTES_MAX};
 
 use super::ProbeFinding;

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use quorate_config::settings::host_port::ascii_name;
+use quorate_settings::host_port::ascii_name;
 use quorate_system::clock::Stopwatch;
 
 use super::ProbeFinding;

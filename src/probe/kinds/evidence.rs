@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_alerting::observation::{DETAIL_BYTES_MAX, Measurement};
-use quorate_config::settings::redact::redact;
 use quorate_protocol::text::shortened;
 use quorate_protocol::time::WallTime;
+use quorate_settings::redact::redact;
 
 use crate::client::stream::ConnectionTrace;
 use crate::client::trust::ChainEnd;

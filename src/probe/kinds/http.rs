@@ -2,17 +2,16 @@
 //! `expect`.
 
 use base64ct::{Base64, Encoding};
-use quorate_config::settings::masks;
+use quorate_settings::masks;
 
 use super::ProbeFinding;
 use super::evidence::Evidence;
 use super::redirects::RedirectChain;
 use crate::client::body::BodyNeed;
-use crate::client::charset;
 use crate::client::http::{Exchange, HttpRequest, HttpResponse};
 use crate::client::proxy::{self, Proxy};
 use crate::client::stream::ConnectionTrace;
-use crate::client::{Client, ClientError, FailedAttempt};
+use crate::client::{Client, ClientError, FailedAttempt, charset};
 use crate::settings::expect::Expectation;
 use crate::settings::probes::HttpProbe;
 use crate::settings::secret::{Login, Secret};

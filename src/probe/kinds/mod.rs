@@ -23,9 +23,9 @@ use std::time::Duration;
 use evidence::Evidence;
 use own_time::OwnTime;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult, WARNING_SEPARATOR};
-use quorate_config::settings::duration;
-use quorate_config::settings::probe_kinds::WarningIs;
-use quorate_node::probes::{ProbeFinding, process, unit};
+use quorate_health::{ProbeFinding, process, unit};
+use quorate_settings::duration;
+use quorate_settings::probe_kinds::WarningIs;
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::Deadline;
 

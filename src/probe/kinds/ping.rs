@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use quorate_config::settings::percent;
+use quorate_settings::percent;
 use quorate_system::clock::Stopwatch;
 use quorate_system::connect;
 use quorate_system::poll::{Deadline, Interest, wait_for_first};

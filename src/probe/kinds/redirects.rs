@@ -1,7 +1,7 @@
 //! Redirect handling for the `http` probe. This module decides where the next request is sent, and
 //! which headers, body and TLS settings it keeps (Fetch Standard, "HTTP-redirect fetch").
 
-use quorate_config::settings::masks;
+use quorate_settings::masks;
 
 use crate::client::cookies::CookieJar;
 use crate::client::http::{self, HttpResponse};

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use quorate_config::settings::service_probe::{ExtendedProbe, ProbeResources, ServiceProbeError};
+use quorate_settings::service_probe::{ExtendedProbe, ProbeResources, ServiceProbeError};
 use quorate_supervisor::child_limits::ChildLimits;
 
 use super::ProbeContext;

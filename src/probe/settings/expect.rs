@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{
     DURATION, Key, Mapping, Release, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
 };
-use quorate_config::settings::percent;
-use quorate_config::settings::reader::Field;
-use quorate_config::settings::spelling::targets::statuses;
+use quorate_settings::percent;
+use quorate_settings::reader::Field;
+use quorate_settings::spelling::targets::statuses;
 
 use super::value_test::{PATTERNS, Pattern, ValueTest};
 

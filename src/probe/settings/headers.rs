@@ -1,8 +1,8 @@
 //! Parses the `headers` key, which lists the headers of an HTTP request.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Secrecy, Shape, Type, text};
-use quorate_config::settings::reader::Field;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Secrecy, Shape, Type, text};
+use quorate_settings::reader::Field;
 
 use super::secret::Secret;
 

@@ -7,17 +7,17 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_config::settings::duration::LONGEST;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::host_port::HostPort;
-use quorate_config::settings::keys::{
+use quorate_protocol::text::program_name;
+use quorate_settings::duration::LONGEST;
+use quorate_settings::error::ConfigError;
+use quorate_settings::host_port::HostPort;
+use quorate_settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
     column_of, duration, hours, keys, select, text, whole,
 };
-use quorate_config::settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
-use quorate_config::settings::reader::{Field, Table};
-use quorate_config::settings::spelling::targets::RECORD_TYPES;
-use quorate_protocol::text::program_name;
+use quorate_settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
+use quorate_settings::reader::{Field, Table};
+use quorate_settings::spelling::targets::RECORD_TYPES;
 
 use super::expect::{self, Expectation};
 use super::headers::{HEADERS, is_token};

@@ -4,9 +4,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Key, Mapping, Secrecy, TEXT, Type, keys, text};
-use quorate_config::settings::reader::{Field, Table};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Key, Mapping, Secrecy, TEXT, Type, keys, text};
+use quorate_settings::reader::{Field, Table};
 
 /// The maximum length of a secret, in bytes. It is large enough for a private key.
 pub(crate) const SECRET_BYTES_MAX: usize = 16 * 1024;

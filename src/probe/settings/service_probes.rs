@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{File, Mapping};
-use quorate_config::settings::reader::Table;
-use quorate_config::settings::service;
-use quorate_config::settings::service_probe::{SMALL_PROBE, ServiceTest};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{File, Mapping};
+use quorate_settings::reader::Table;
+use quorate_settings::service;
+use quorate_settings::service_probe::{SMALL_PROBE, ServiceTest};
 
 use super::probes::{self, ProbeTarget};
 

@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::host_port::{HostPort, ascii_name};
-use quorate_config::settings::keys::{
+use quorate_protocol::types::Hash;
+use quorate_settings::error::ConfigError;
+use quorate_settings::host_port::{HostPort, ascii_name};
+use quorate_settings::keys::{
     Key, Release, SWITCH, Secrecy, Shape, Spelling, Type, choice, keys, select, text,
 };
-use quorate_config::settings::reader::{Field, Table};
-use quorate_protocol::types::Hash;
+use quorate_settings::reader::{Field, Table};
 
 use super::secret::{SECRET, Secret};
 use super::url::{ProxyUrl, Url};

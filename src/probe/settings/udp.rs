@@ -1,9 +1,9 @@
 //! The settings of a `udp` check, and conversions between bytes and hexadecimal text.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::host_port::HostPort;
-use quorate_config::settings::keys::{SWITCH, keys};
-use quorate_config::settings::reader::{Field, Table};
+use quorate_settings::error::ConfigError;
+use quorate_settings::host_port::HostPort;
+use quorate_settings::keys::{SWITCH, keys};
+use quorate_settings::reader::{Field, Table};
 
 use super::expect::Expectation;
 use super::secret::Secret;

@@ -3,12 +3,12 @@
 
 use std::fmt;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::host_port::HostPort;
-use quorate_config::settings::keys::Release;
-use quorate_config::settings::masks;
-use quorate_config::settings::reader::Field;
+use quorate_settings::address::Address;
+use quorate_settings::error::ConfigError;
+use quorate_settings::host_port::HostPort;
+use quorate_settings::keys::Release;
+use quorate_settings::masks;
+use quorate_settings::reader::Field;
 use url::Host;
 
 /// The maximum length of a URL, in bytes.

@@ -2,11 +2,9 @@
 
 use std::fmt;
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
-    Mapping, Release, SWITCH, Shape, TEXTS, Type, ValueType, keys, text,
-};
-use quorate_config::settings::reader::Field;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Mapping, Release, SWITCH, Shape, TEXTS, Type, ValueType, keys, text};
+use quorate_settings::reader::Field;
 use regex_lite::{Regex, RegexBuilder};
 
 /// The maximum number of regular expressions in one key.

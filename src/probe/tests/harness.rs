@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
-use quorate_config::settings::node;
 use quorate_probe::kinds::ProbeContext;
+use quorate_settings::node;
 use quorate_supervisor::child_limits::ChildLimits;
 
 /// Returns the probe context of a node whose node.yaml contains `lines`.

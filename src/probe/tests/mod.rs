@@ -10,10 +10,10 @@ mod resolver;
 mod tcp;
 mod udp;
 
-use quorate_config::settings::extension::{self, Extension};
-use quorate_config::settings::{cluster, duration, reader};
 use quorate_probe::kinds;
 use quorate_probe::settings::{probes, service_probes, transport};
+use quorate_settings::extension::{self, Extension};
+use quorate_settings::{cluster, duration, reader};
 use test_common::time_scale::PATIENCE;
 
 use harness::{Probed, answering, node, request, server};

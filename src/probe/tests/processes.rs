@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use quorate_node::probes::unit;
+use quorate_health::unit;
 use quorate_probe::client::ClientError;
 use tempfile::tempdir;
 

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use quorate_config::wire::environment;
+use quorate_wire::environment;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
 use crate::channel::{Channel, ChannelMessage};

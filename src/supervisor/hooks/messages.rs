@@ -19,7 +19,7 @@
 
 use std::path::PathBuf;
 
-use quorate_config::wire::run_session::MomentReport;
+use quorate_wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
 
 /// A program that the hook supervisor runs to completion.

@@ -8,10 +8,10 @@ use std::io;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame;
-use quorate_config::wire::services::ServiceRequest;
 use quorate_system::clock::{Stopwatch, pause};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame;
+use quorate_wire::services::ServiceRequest;
 
 use crate::hooks::messages::StopNotice;
 

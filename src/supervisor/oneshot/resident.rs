@@ -13,7 +13,7 @@ use std::mem::take;
 use std::process::Child;
 use std::time::Duration;
 
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::{

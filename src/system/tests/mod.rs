@@ -11,6 +11,7 @@ pub(crate) mod timer;
 pub(crate) mod trusted_path;
 mod installation;
 mod kill_switch;
+mod logger;
 mod thread;
 mod time_zone;
 mod users;

@@ -13,8 +13,8 @@ use std::io;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
-use quorate_config::settings::operators::Operator;
-use quorate_config::settings::password::{DIGEST_BYTES, HashScheme, MEMORY_KIB_MAX, PasswordHash};
+use quorate_settings::operators::Operator;
+use quorate_settings::password::{DIGEST_BYTES, HashScheme, MEMORY_KIB_MAX, PasswordHash};
 use ring::digest::{SHA256, digest};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 

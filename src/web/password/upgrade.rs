@@ -12,26 +12,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use log::Level;
-use quorate_config::settings::cluster::hash;
-use quorate_config::settings::operators::Operator;
-use quorate_config::settings::password::{HashScheme, PasswordHash};
-use quorate_config::settings::yaml_edit;
-use quorate_config::wire::attachment;
-use quorate_config::wire::control::Response;
-use quorate_config::wire::hello::FeatureLevel;
-use quorate_config::wire::peer_link::PeerAnswer;
 use quorate_node::control::Control;
-use quorate_node::events::logger::repeated;
 use quorate_protocol::durable::Document;
+use quorate_settings::cluster::hash;
+use quorate_settings::operators::Operator;
+use quorate_settings::password::{HashScheme, PasswordHash};
+use quorate_settings::yaml_edit;
+use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::attachment;
+use quorate_wire::control::Response;
+use quorate_wire::hello::FeatureLevel;
+use quorate_wire::peer_link::PeerAnswer;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::SALT_BYTES;
 use crate::WebRouter;
 use crate::extension::{WebAnswer, WebInterface, WebRequest};
-use crate::login::SignIn;
-use crate::login::named_operator;
+use crate::login::{SignIn, named_operator};
 use crate::session::CookieKind;
 
 /// The name of the replicated record that holds the `FormerHashes`.

@@ -1,9 +1,9 @@
 //! SVG badges of the public checks.
 
-use quorate_config::settings::percent_encoding::percent_decoded;
-use quorate_config::wire::http::HttpResponse;
-use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::formats::PublicState;
+use quorate_settings::percent_encoding::percent_decoded;
+use quorate_wire::http::HttpResponse;
+use quorate_wire::words::Vocabulary;
 
 use crate::public::files::escaped;
 use crate::public::status::PublicStatus;

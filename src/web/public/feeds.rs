@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::http::HttpResponse;
-use quorate_config::wire::json;
-use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::daemon::report::time;
 use quorate_monitor::formats::PublicState;
 use quorate_protocol::time::WallTime;
+use quorate_wire::http::HttpResponse;
+use quorate_wire::json;
+use quorate_wire::words::Vocabulary;
 use serde::Serialize;
 
 use crate::public::files::escaped;

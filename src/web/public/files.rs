@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use quorate_config::wire::http::HttpResponse;
 use quorate_monitor::settings::PublicPage;
+use quorate_wire::http::HttpResponse;
 
 use crate::static_files::{POLICY, PageAssets, file};
 

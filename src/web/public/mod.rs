@@ -14,15 +14,15 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_config::settings::percent_encoding::percent_decoded;
-use quorate_config::wire::http::{HttpRequest, HttpResponse};
 use quorate_monitor::daemon::Monitor;
 use quorate_monitor::daemon::http::unavailable;
 use quorate_node::extension::HttpRoutes;
 use quorate_node::http::cache::ResponseCache;
+use quorate_settings::percent_encoding::percent_decoded;
 use quorate_supervisor::child_limits;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::http::{HttpRequest, HttpResponse};
 
 use crate::public::status::{PublicFacts, PublicStatus};
 use crate::static_files;

@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use quorate_alerting::config::CheckPolicy;
 use quorate_alerting::record::{CheckState, Incident, Note, Subject};
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::json;
-use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::daemon::http::uptime::{downtimes, total};
 use quorate_monitor::daemon::{MonitorView, report};
-use quorate_monitor::formats::{NoteReport, PublicState};
-use quorate_monitor::formats::{PublicCheckReport, PublicIncidentReport, PublicStatusReport};
+use quorate_monitor::formats::{
+    NoteReport, PublicCheckReport, PublicIncidentReport, PublicState, PublicStatusReport,
+};
 use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
 use quorate_monitor::settings::{Check, PublicPage};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
+use quorate_wire::control::SCHEMA;
+use quorate_wire::json;
+use quorate_wire::words::Vocabulary;
 
 /// The number of days of history that a page covers.
 const DAYS: u64 = 365;

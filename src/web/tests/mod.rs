@@ -7,5 +7,5 @@ mod passwords;
 mod web;
 
 test_common::before_tests!({
-    quorate_config::settings::extension::install(&quorate_monitor::settings::EXTENSION);
+    quorate_settings::extension::install(&quorate_monitor::settings::EXTENSION);
 });

@@ -1,13 +1,13 @@
 //! Tests of password hashes, of the rules for new passwords, and of which edits require the
 //! password to be entered again.
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::password::{HashScheme, PasswordHash};
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_node::documents::voter_support;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::password::{HashScheme, PasswordHash};
 use quorate_web::grants::first_grant;
 use quorate_web::password::strength::weakness;
 use quorate_web::password::{hashed, verify};
+use quorate_wire::hello::FeatureLevel;
 
 /// A test vector from src/test.c of the Argon2 reference implementation: the hash of `password`
 /// with the salt `somesalt`.

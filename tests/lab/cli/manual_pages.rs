@@ -2,7 +2,7 @@
 
 use quorate_cli::command::CommandGroup;
 use quorate_cli::commands;
-use quorate_config::settings::keys;
+use quorate_settings::keys;
 
 use crate::support::command::{QUORATE, run};
 use crate::support::skipping::skip;

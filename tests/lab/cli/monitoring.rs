@@ -8,7 +8,7 @@ mod phases;
 
 use std::fs;
 
-use quorate_config::wire::control::CONTROL_FRAME_MAX;
+use quorate_wire::control::CONTROL_FRAME_MAX;
 use serde_json::{Value, json};
 
 use self::phases::{

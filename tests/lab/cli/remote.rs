@@ -5,11 +5,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use quorate_cli::client::{self, Client, ClientError};
-use quorate_config::settings::paths::{Flags, Paths, ResolvedPath};
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::run_session::RunWhile;
 use quorate_monitor::daemon::control::MonitorRequest;
 use quorate_node::control::operators::SESSIONS_PER_KEY_MAX;
+use quorate_settings::paths::{Flags, Paths, ResolvedPath};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::run_session::RunWhile;
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{Outcome, QUORATE, run};

@@ -5,7 +5,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 
 use crate::lab::support::network::apart;
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};

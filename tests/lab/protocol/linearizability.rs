@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
-use quorate_config::wire::control_frame;
+use quorate_wire::control::{DocumentReport, EditReport, Request, Response};
+use quorate_wire::control_frame;
 
 use crate::lab::support::linearizability::{Edit, Outcome, Record};
 use crate::lab::support::network::Network;

@@ -17,9 +17,9 @@
 
 use std::fs;
 
-use quorate_config::wire::{holder_record, record};
 use quorate_protocol::durable::Durable;
 use quorate_protocol::holders::HolderRecord;
+use quorate_wire::{holder_record, record};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Signal, kill_process};
 

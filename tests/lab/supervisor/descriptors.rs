@@ -8,8 +8,8 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::Pid;
 

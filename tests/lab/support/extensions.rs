@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_alerting::observation::ProbeOutcome;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

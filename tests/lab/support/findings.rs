@@ -1,7 +1,7 @@
 //! Helpers that wait for a certain verdict from `quorate status`.
 
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Finding;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Finding;
 
 use crate::support::node::Node;
 use crate::support::polling::eventually;

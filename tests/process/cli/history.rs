@@ -5,7 +5,7 @@
 //! without a master, or a time that the node did not observe. `exact` is false if the node did not
 //! observe both the start and the end of the period.
 
-use quorate_config::wire::control::{EventReport, ReignReport, StatusReport};
+use quorate_wire::control::{EventReport, ReignReport, StatusReport};
 use serde::de::DeserializeOwned;
 
 use crate::support::cluster::Cluster;

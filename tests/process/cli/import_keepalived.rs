@@ -7,7 +7,7 @@ use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 
-use quorate_config::settings::service;
+use quorate_settings::service;
 
 use crate::support::command::{Outcome, QUORATE, make_executable, run};
 use crate::support::generated::assert_snapshot;

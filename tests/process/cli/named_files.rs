@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use quorate_cli::client::ClientError;
-use quorate_config::settings::paths::{Flags, Paths};
+use quorate_settings::paths::{Flags, Paths};
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, run};

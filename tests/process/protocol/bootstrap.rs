@@ -109,7 +109,7 @@ fn the_election_is_listed_in_the_events_as_a_json_line() {
 
     let printed = cluster.nodes[0].ask(&["events", "--json"]).printed();
     let elected = printed.lines().find(|line| line.contains("\"elected\""));
-    let event: quorate_config::wire::control::EventReport =
+    let event: quorate_wire::control::EventReport =
         serde_json::from_str(elected.expect("the events include the election")).unwrap();
     assert_eq!((event.schema, event.node.as_str()), (1, "alpha"));
 }

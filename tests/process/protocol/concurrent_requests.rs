@@ -6,8 +6,8 @@ use std::path::Path;
 use std::thread;
 
 use quorate_cli::client;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{HandoverReport, Request, Response};
+use quorate_settings::paths::ResolvedPath;
+use quorate_wire::control::{HandoverReport, Request, Response};
 
 use crate::support::cluster::Cluster;
 use crate::support::time_scale::PATIENCE;

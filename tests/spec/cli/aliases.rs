@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use quorate_cli::alias::{self, ALIASES, NOUNS};
 use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
-use quorate_config::settings::masks;
+use quorate_settings::masks;
 use quorate_system::init::Init;
 
 use super::args::{assert_usage_errors, complaint, output};

@@ -7,26 +7,24 @@ use std::time::Duration;
 
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::command::{Access, CommandGroup};
-use quorate_cli::commands;
 use quorate_cli::commands::apply::{ApplyOptions, ApplySource};
 use quorate_cli::commands::config::TimingSource;
 use quorate_cli::commands::hook::{self, HookTest};
 use quorate_cli::commands::run::{Containment, Ending, RunOptions, WaitLimit};
 use quorate_cli::commands::wait::WaitCondition;
-use quorate_cli::help;
 use quorate_cli::parse::{self, Invocation};
-use quorate_cli::timing::Preset;
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::run_session::RunWhile;
-use quorate_demo::{DemoOptions, Show, Traces};
-use quorate_protocol::types::NodeId;
-use quorate_system::installation::with_paths;
-
 use quorate_cli::terminal::console::Console;
 use quorate_cli::terminal::style::Style;
-use test_common::fixtures::TestDir;
+use quorate_cli::timing::Preset;
+use quorate_cli::{commands, help};
+use quorate_demo::{DemoOptions, Show, Traces};
+use quorate_protocol::types::NodeId;
+use quorate_settings::hooks::HookName;
+use quorate_system::installation::with_paths;
+use quorate_wire::run_session::RunWhile;
 
 use crate::support::generated::assert_snapshot_of_cases;
+use test_common::fixtures::TestDir;
 
 /// Parses `line`, split at whitespace. A usage error is returned as its message.
 fn parse_line(line: &str) -> Result<Invocation, String> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_cli::commands::{maintenance, node};
 use quorate_cli::edit::change::{Change, ChangeFlags, NewNode};
 use quorate_cli::terminal::console::Format;
-use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_protocol::types::NodeId;
+use quorate_settings::yaml_edit::YamlValue;
 
 use super::args::{assert_usage_errors, complaint, options};
 

@@ -7,7 +7,7 @@ use quorate_cli::command::{CommandSpec, DRY_RUN, Flag, GLOBAL_FLAGS, JSON, SHARE
 use quorate_cli::help::GROUP_TITLES;
 use quorate_cli::terminal::width::wrapped;
 use quorate_cli::{alias, commands};
-use quorate_config::wire::codes;
+use quorate_wire::codes;
 
 use crate::support::generated::assert_written;
 

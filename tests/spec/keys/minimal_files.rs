@@ -8,8 +8,8 @@
 //! If a new mapping has required keys, add a case to `minimal_entries`. If it is not the direct
 //! value of a top-level key, add a case to `file_text`.
 
-use quorate_config::settings::keys::{File, Mapping};
 use quorate_monitor::settings::CHECK;
+use quorate_settings::keys::{File, Mapping};
 
 /// The entries of a YAML mapping, each as its key and the YAML text of its value.
 type Entries = Vec<(&'static str, String)>;

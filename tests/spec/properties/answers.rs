@@ -2,14 +2,14 @@
 //! replies, HTTP redirects and the output of monitoring plugins. Each input is passed to all of
 //! these parsers.
 
-use quorate_config::settings::redact::redact;
-use quorate_config::settings::spelling::targets::RECORD_TYPES;
 use quorate_probe::client::cookies::CookieJar;
 use quorate_probe::client::resolver::Resolver;
 use quorate_probe::client::{certificate, charset, dns_message};
 use quorate_probe::kinds::command::performance_data;
 use quorate_probe::kinds::ping::reply_number;
 use quorate_probe::settings::url::Url;
+use quorate_settings::redact::redact;
+use quorate_settings::spelling::targets::RECORD_TYPES;
 
 use super::Target;
 

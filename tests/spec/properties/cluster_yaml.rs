@@ -6,8 +6,8 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use quorate_config::settings::{self, ConfigError, cluster, config_check, duration, percent};
 use quorate_protocol::membership::{ClusterConfig, Failback, Override, Policy};
+use quorate_settings::{ConfigError, cluster, config_check, duration, percent};
 
 use super::Target;
 
@@ -119,7 +119,7 @@ nodes:
 /// Parses `bytes` both strictly (as an operator's input) and leniently (as a committed
 /// configuration). Returns whether the strict parser accepted them.
 fn check(bytes: &[u8]) -> bool {
-    let text = match settings::text(bytes, "cluster.yaml") {
+    let text = match quorate_settings::text(bytes, "cluster.yaml") {
         Ok(text) => text,
         Err(problem) => {
             check_undecoded(&problem, bytes);
@@ -192,7 +192,10 @@ pub(super) fn check_undecoded(problem: &ConfigError, bytes: &[u8]) {
     if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
         return assert!(problem.message.contains("UTF-16") && problem.line > Some(0), "{problem}");
     }
-    check_problem(problem, &settings::unix_line_ends(String::from_utf8_lossy(bytes).into_owned()));
+    check_problem(
+        problem,
+        &quorate_settings::unix_line_ends(String::from_utf8_lossy(bytes).into_owned()),
+    );
 }
 
 /// Asserts that the error `problem` is a single line, that it is not much longer than the input

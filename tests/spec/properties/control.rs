@@ -3,8 +3,8 @@
 
 use std::fmt::Debug;
 
-use quorate_config::wire::control::{CONTROL_FRAME_MAX, Request, Response};
-use quorate_config::wire::control_frame::{self, ControlFrameError};
+use quorate_wire::control::{CONTROL_FRAME_MAX, Request, Response};
+use quorate_wire::control_frame::{self, ControlFrameError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -4,9 +4,9 @@
 
 use std::os::unix::ffi::OsStrExt;
 
-use quorate_cli::commands::redis::settings::literal_assignment;
-use quorate_config::settings::env_file::{EnvFile, parse, parse_for_daemon};
-use quorate_config::settings::split_words;
+use quorate_redis::settings::literal_assignment;
+use quorate_settings::env_file::{EnvFile, parse, parse_for_daemon};
+use quorate_settings::split_words;
 
 use super::{Target, assert_speakable};
 

@@ -7,7 +7,7 @@
 
 use std::io::{self, Read};
 
-use quorate_config::wire::frame::{Class, Frame, FrameError, Frames, header};
+use quorate_wire::frame::{Class, Frame, FrameError, Frames, header};
 
 use super::Target;
 

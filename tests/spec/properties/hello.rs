@@ -1,8 +1,8 @@
 //! Fuzz target for the `Hello` message that opens a session between peers. It must be decoded
 //! completely, or rejected with a short one-line error.
 
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::hello::{Hello, HelloError};
+use quorate_wire::frame::Class;
+use quorate_wire::hello::{Hello, HelloError};
 
 use super::Target;
 use super::sample::identity;

@@ -1,7 +1,7 @@
 //! Fuzz target for the head of an HTTP request. The result, a request or an error, must not depend
 //! on how the bytes are split into reads.
 
-use quorate_config::wire::http::{HEAD_BYTES_MAX, HttpError, Method, head_end, request};
+use quorate_wire::http::{HEAD_BYTES_MAX, HttpError, Method, head_end, request};
 
 use super::Target;
 

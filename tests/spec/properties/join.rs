@@ -1,11 +1,11 @@
 //! Fuzz target for join requests and their answers. Each must be decoded completely or rejected,
 //! and an accepted request must fit into its frame.
 
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::join::{JoinAnswer, JoinRequest};
-use quorate_config::wire::proof::Proof;
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
+use quorate_wire::codec::hash_of;
+use quorate_wire::frame::Class;
+use quorate_wire::join::{JoinAnswer, JoinRequest};
+use quorate_wire::proof::Proof;
 
 use super::Target;
 use super::sample::config;

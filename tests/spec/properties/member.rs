@@ -21,8 +21,6 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::codec::{decode, encode, hash_of};
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::effects::{
     ActivityOrder, ClientRequest, ClockFault, Effects, Input, StepDownReason,
@@ -34,6 +32,8 @@ use quorate_protocol::message::{
 };
 use quorate_protocol::node::Node;
 use quorate_protocol::types::{Moment, NodeId, Position, RequestId, StorageId, Term};
+use quorate_settings::cluster;
+use quorate_wire::codec::{decode, encode, hash_of};
 
 use super::Target;
 use super::any::{Any, Near};

@@ -1,10 +1,10 @@
 //! Fuzz target for the messages between peers. An accepted message must survive a round trip and
 //! fit into its frame.
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::codec::{BODY_MAX, carries_document, decode, encode, hash_of};
-use quorate_config::wire::frame::Class;
 use quorate_protocol::message::Message;
+use quorate_settings::cluster;
+use quorate_wire::codec::{BODY_MAX, carries_document, decode, encode, hash_of};
+use quorate_wire::frame::Class;
 
 use super::any::Any;
 use super::cluster_yaml::{LATER, SHOP};

@@ -1,7 +1,7 @@
 //! Fuzz target for node.yaml. Parsing must give either settings that survive a round trip, or an
 //! error with a valid line and column.
 
-use quorate_config::settings::{self, node};
+use quorate_settings::node;
 
 use super::Target;
 use super::cluster_yaml::{YAML_WORDS, check_problem, check_undecoded};
@@ -19,7 +19,7 @@ const ALPHA: &str = "# alpha\nid: alpha\nlisten: 0.0.0.0:9901\nadvertise: \"[200
 
 /// Parses `bytes` as node.yaml, and returns whether the file is valid.
 fn check(bytes: &[u8]) -> bool {
-    let text = match settings::text(bytes, "node.yaml") {
+    let text = match quorate_settings::text(bytes, "node.yaml") {
         Ok(text) => text,
         Err(problem) => {
             check_undecoded(&problem, bytes);

@@ -1,9 +1,9 @@
 //! Fuzz target for a node's state file. An accepted file must be complete and consistent, and must
 //! survive a round trip.
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::record::{RecordError, decode, encode};
+use quorate_settings::cluster;
+use quorate_wire::codec::hash_of;
+use quorate_wire::record::{RecordError, decode, encode};
 use serde_json::Value;
 
 use super::any::Any;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use quorate_cli::commands::redis::server_config::{ServerConfig, split_words};
+use quorate_redis::server_config::{ServerConfig, split_words};
 
 use super::Target;
 

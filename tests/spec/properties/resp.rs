@@ -3,8 +3,8 @@
 
 use std::io::BufReader;
 
-use quorate_cli::commands::redis::client::{RedisError, read_reply};
-use quorate_cli::commands::redis::dataset::{Dataset, EpochMark, ServerInfo};
+use quorate_redis::client::{RedisError, read_reply};
+use quorate_redis::dataset::{Dataset, EpochMark, ServerInfo};
 
 use super::Target;
 

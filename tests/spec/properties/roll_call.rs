@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::peer_list::PeerList;
-use quorate_config::wire::cluster_query::{decode, encode};
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::roll_call::{Attendance, FoundingSecret, Prover, RollAnswer, RollCall};
 use quorate_protocol::membership::VOTERS_MAX;
 use quorate_protocol::types::Hash;
+use quorate_settings::address::Address;
+use quorate_settings::peer_list::PeerList;
+use quorate_wire::cluster_query::{decode, encode};
+use quorate_wire::frame::Class;
+use quorate_wire::roll_call::{Attendance, FoundingSecret, Prover, RollAnswer, RollCall};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use test_common::secrets::{SECRETS, is_quoted_in};

@@ -1,10 +1,8 @@
 //! Fuzz target for join tokens. A token must survive a round trip, a single changed character must
 //! be detected, and no error message may repeat any part of a token.
 
-use quorate_config::wire::token::{
-    InviteId, SEEDS_MAX, Secret, Seed, TOKEN_MAX, Token, TokenError,
-};
 use quorate_protocol::types::{ClusterId, NodeId, Pin};
+use quorate_wire::token::{InviteId, SEEDS_MAX, Secret, Seed, TOKEN_MAX, Token, TokenError};
 
 use super::Target;
 

@@ -1,9 +1,9 @@
 //! Fuzz target for the values of settings: durations, percentages, addresses, names and ids. Each
 //! value must survive a round trip or be rejected with a reason.
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::{duration, percent, suggest};
 use quorate_protocol::types::{ClusterId, Hash, NodeId};
+use quorate_settings::address::Address;
+use quorate_settings::{duration, percent, suggest};
 
 use super::Target;
 

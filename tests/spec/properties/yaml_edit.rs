@@ -3,10 +3,10 @@
 //! An edit must change exactly the requested setting and keep all comments. If that is not
 //! possible, the edit must be refused, and the operator has to make it by hand.
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::{Pin, StorageId};
+use quorate_settings::cluster;
+use quorate_settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
 
 use super::Target;
 use super::any::Any;

@@ -4,9 +4,9 @@
 //! Every generated file is valid. The choices come from `Any`: `pick(N)` returns a number below N,
 //! and `is_so()` returns a random boolean.
 
-use quorate_config::settings::names;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{Pin, StorageId};
+use quorate_settings::names;
 
 use super::any::Any;
 use super::sample::id;

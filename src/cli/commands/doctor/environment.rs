@@ -1,14 +1,14 @@
 //! The checks of `quorate doctor` for clocks, disk speed, releases and resource limits. They mostly
 //! find conditions that still work, but leave little safety margin.
 
-use quorate_config::settings::names;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
-use quorate_config::wire::findings::{Finding, Weight};
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::timing::Timing;
+use quorate_settings::names;
 use quorate_system::init::Init;
 use quorate_system::installation::with_paths;
+use quorate_wire::codes::Code;
+use quorate_wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
+use quorate_wire::findings::{Finding, Weight};
 
 use crate::terminal::style::{round_trip, span};
 

@@ -1,11 +1,11 @@
 //! The facts that `quorate doctor` examines. They come from the daemon, the node's files and the
 //! operating system.
 
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::control::{FactsReport, TimingReport};
-use quorate_config::wire::findings::Finding;
 use quorate_node::setup::inspect::{FileFacts, Space, Start};
 use quorate_protocol::timing::Timing;
+use quorate_settings::node::NodeSettings;
+use quorate_wire::control::{FactsReport, TimingReport};
+use quorate_wire::findings::Finding;
 
 /// Everything that `quorate doctor` has collected about this node.
 #[derive(Debug)]

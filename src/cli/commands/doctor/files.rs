@@ -1,10 +1,10 @@
 //! The checks of `quorate doctor` for this node's files, node.yaml and disk space. They work with
 //! or without a running daemon.
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::{Finding, Weight};
 use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Start};
 use quorate_system::installation::with_paths;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::{Finding, Weight};
 
 use super::environment::recovered;
 use super::facts::{Daemon, Facts};

@@ -4,14 +4,14 @@
 //! The doctor looks for problems in files and settings that have not affected the running cluster
 //! yet.
 
-use quorate_config::assessment::connectivity::Connectivity;
-use quorate_config::assessment::what_if::{Consequence, consequences};
-use quorate_config::assessment::{self, alerts};
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::SummaryReport;
-use quorate_config::wire::findings::{Effect, Finding, Weight};
-use quorate_config::wire::words::SummaryLevel;
+use quorate_assessment::alerts;
+use quorate_assessment::connectivity::Connectivity;
+use quorate_assessment::what_if::{Consequence, consequences};
 use quorate_system::installation::with_paths;
+use quorate_wire::codes::Code;
+use quorate_wire::control::SummaryReport;
+use quorate_wire::findings::{Effect, Finding, Weight};
+use quorate_wire::words::SummaryLevel;
 
 use super::facts::{Daemon, Facts};
 use super::{environment, files};
@@ -87,7 +87,7 @@ impl Diagnosis {
             )),
         }
 
-        assessment::sort(&mut findings);
+        quorate_assessment::sort(&mut findings);
         Self { findings, connectivity, outlook, budget }
     }
 

@@ -10,23 +10,21 @@ use std::path::Path;
 use facts::{Daemon, Facts};
 use findings::Diagnosis;
 use names::ResolverSetup;
-use quorate_config::assessment::older;
-use quorate_config::assessment::what_if::Consequence;
-use quorate_config::settings::node::{self, LISTEN_DEFAULT, NodeSettings};
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::settings::service;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::{
-    FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport,
-};
-use quorate_config::wire::findings::{Finding, Weight};
-use quorate_node::runner::trial;
+use quorate_assessment::older;
+use quorate_assessment::what_if::Consequence;
 use quorate_node::setup::inspect;
 use quorate_protocol::types::NodeId;
+use quorate_runner::trial;
+use quorate_settings::node::{self, LISTEN_DEFAULT, NodeSettings};
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::service;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::volatility::{self, Backing};
 use quorate_system::{installation, procfs, trusted_path};
+use quorate_wire::codes::Code;
+use quorate_wire::control::{FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport};
+use quorate_wire::findings::{Finding, Weight};
 use serde::Serialize;
 
 use crate::args::Args;

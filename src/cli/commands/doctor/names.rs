@@ -5,9 +5,9 @@
 //! does not use the services in /etc/nsswitch.conf, such as mDNS. It appends `search` domains only
 //! to names with fewer than `ndots` dots (musl: src/network/lookup_name.c, `name_from_dns_search`).
 
-use quorate_config::settings::address::Address;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::{Finding, Weight};
+use quorate_settings::address::Address;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::{Finding, Weight};
 
 /// The suffix of host names that are resolved by multicast DNS (RFC 6762).
 const MULTICAST: &str = ".local";

@@ -4,12 +4,12 @@
 //! and the collected facts. That long output ends with a summary, because its first lines may have
 //! scrolled away.
 
-use quorate_config::assessment::Impact;
-use quorate_config::assessment::connectivity::Connectivity;
-use quorate_config::settings::names;
-use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
-use quorate_config::wire::findings::{Finding, Weight};
-use quorate_config::wire::words::SummaryLevel;
+use quorate_assessment::Impact;
+use quorate_assessment::connectivity::Connectivity;
+use quorate_settings::names;
+use quorate_wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
+use quorate_wire::findings::{Finding, Weight};
+use quorate_wire::words::SummaryLevel;
 
 use super::facts::{Daemon, Facts};
 use super::files;

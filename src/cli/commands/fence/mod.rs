@@ -10,9 +10,9 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use quorate_config::wire::environment::TERM;
 use quorate_protocol::types::Term;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::environment::TERM;
 
 use crate::args::Args;
 use crate::command::CommandGroup::Fence;

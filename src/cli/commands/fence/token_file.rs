@@ -20,7 +20,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crossbeam_channel::bounded;
-use quorate_config::settings;
 use quorate_protocol::types::Term;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
@@ -174,7 +173,7 @@ impl<'a> TokenFile<'a> {
             return Err(self.no_token());
         }
 
-        match settings::text(bytes, "").ok().and_then(|text| term_in(&text)) {
+        match quorate_settings::text(bytes, "").ok().and_then(|text| term_in(&text)) {
             Some(term) => Ok(Some((StoredTerm { term, mode }, file))),
             None => Err(self.no_token()),
         }

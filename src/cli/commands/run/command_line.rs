@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::run_session::RunWhile;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_supervisor::{exec, run_supervisor};
+use quorate_wire::run_session::RunWhile;
 
 use super::{JobOptions, job, print, run};
 use crate::args::{Args, UsageError};

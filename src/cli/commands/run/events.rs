@@ -5,12 +5,12 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use quorate_config::wire::control::Response;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::{RunSupervisorHandle, SupervisorEvent};
 use quorate_supervisor::process_tree::ProcessTree;
 use quorate_supervisor::signals::SignalFlags;
 use quorate_supervisor::{BootTimer, expiry_for};
+use quorate_wire::control::Response;
 use rustix::event::{PollFd, PollFlags, poll};
 use signal_hook::consts::{
     SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH,

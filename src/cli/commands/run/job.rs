@@ -7,16 +7,11 @@
 //! CMD. On the other nodes, the process waits for that start. If it does not come in time, the
 //! process reports the slot as missed.
 //!
-//! See [`quorate_config::wire::jobs`] for the protocol.
+//! See [`quorate_wire::jobs`] for the protocol.
 
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::environment;
-use quorate_config::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
-use quorate_config::wire::markers::SLOT_STARTED;
-use quorate_config::wire::run_session::GrantReport;
 use quorate_protocol::jobs::{self, Claim, Slot};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
@@ -25,6 +20,11 @@ use quorate_supervisor::exec;
 use quorate_supervisor::handle::{RunOutput, is_by_our_clocks};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::environment;
+use quorate_wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
+use quorate_wire::markers::SLOT_STARTED;
+use quorate_wire::run_session::GrantReport;
 
 use super::events::{self, RunEvent};
 use super::job_notes::{JobNotes, JobWait, slot_name};

@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::Request;
-use quorate_config::wire::jobs::JobsReport;
 use quorate_protocol::jobs::{Claim, JobOutcome};
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{self, Stopwatch};
+use quorate_wire::control::Request;
+use quorate_wire::jobs::JobsReport;
 
 use super::print;
 use crate::client::{self, ANSWER_LIMIT};

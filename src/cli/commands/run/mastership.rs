@@ -28,9 +28,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::run_session::{KeptRun, ProgramHealth, SpanReport};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
@@ -40,6 +37,9 @@ use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::Left;
 use quorate_system::failure::Exit;
 use quorate_system::installation::with_paths;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::json::milliseconds;
+use quorate_wire::run_session::{KeptRun, ProgramHealth, SpanReport};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
 use crate::client::Client;

@@ -20,18 +20,18 @@ use std::time::Duration;
 use events::{EventSource, RunEvent};
 use job::JobClient;
 use log::Level;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{HandoverReport, Request, Response};
-use quorate_config::wire::environment;
-use quorate_config::wire::run_session::{GrantReport, RunWhile};
-use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::backoff::RESTARTS;
 use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::types::Moment;
+use quorate_settings::paths::ResolvedPath;
 use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
 use quorate_supervisor::{exec, resume_timer};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{journal, kill};
+use quorate_wire::control::{HandoverReport, Request, Response};
+use quorate_wire::environment;
+use quorate_wire::run_session::{GrantReport, RunWhile};
+use quorate_wire::words::HandoverOutcome;
 
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 

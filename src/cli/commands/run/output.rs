@@ -14,13 +14,13 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::jobs::UNMASKED_BYTES_MAX;
 use quorate_protocol::jobs::OUTPUT_LINES_MAX;
 use quorate_protocol::text::without_colors;
+use quorate_settings::paths::ResolvedPath;
 use quorate_supervisor::handle::RunOutput;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::jobs::UNMASKED_BYTES_MAX;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Mode, fchmod, fstat};
 use rustix::io::retry_on_intr;

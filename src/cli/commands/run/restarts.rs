@@ -3,10 +3,10 @@
 
 use core::time::Duration;
 
-use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::backoff::{Backoff, RESTARTS, restart_pause};
 use quorate_protocol::runner::short_runs::{LONG_RUN, SHORT_RUNS_MAX};
 use quorate_protocol::types::Moment;
+use quorate_wire::run_session::ProgramHealth;
 
 /// A program that exits within this time after its start counts as having exited quickly.
 const QUICK: Duration = Duration::from_secs(10);

@@ -4,9 +4,9 @@
 //! The file comes from another node, which is not trusted. It is checked for invisible characters,
 //! parsed, and compared with the expected digest before its diff is printed.
 
-use quorate_config::settings::service::{self, Service};
-use quorate_config::wire::services::{FileAnswer, FileQuery};
+use quorate_settings::service::{self, Service};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::services::{FileAnswer, FileQuery};
 
 use super::source::Source;
 use super::{Pull, PulledFile, printable};

@@ -1,9 +1,9 @@
 //! Chooses the node from which `quorate service pull` fetches the file of a service.
 
-use quorate_config::settings::names;
-use quorate_config::settings::suggest::did_you_mean;
-use quorate_config::wire::services::{FileNames, ServiceProblem};
+use quorate_settings::names;
+use quorate_settings::suggest::did_you_mean;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::services::{FileNames, ServiceProblem};
 
 use super::{BY_HAND, Pull, printable};
 use crate::commands::services::{self, file_of};

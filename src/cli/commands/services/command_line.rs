@@ -1,11 +1,11 @@
 //! Recognizes the service of `quorate serve -- CMD`, for the commands that otherwise work on a
 //! service file.
 
-use quorate_config::settings::main_service;
-use quorate_config::settings::paths::Paths;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::ServiceNodeReport;
+use quorate_settings::main_service;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::ServiceNodeReport;
 
 use super::file::{file_of, unchanged};
 use super::find;

@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::duration;
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::settings::service::{self, STOPPED_KEY};
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::wire::control::Request;
-use quorate_config::wire::services::{ServiceReport, ServiceRequest, ServiceState};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::duration;
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::service::{self, STOPPED_KEY};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::Request;
+use quorate_wire::services::{ServiceReport, ServiceRequest, ServiceState};
 
 use super::file::{file_of, read};
 use super::{POLL_EVERY, REQUEST_TIMEOUT, fetch_report, service_name};

@@ -9,10 +9,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service;
-use quorate_node::runner::files;
-use quorate_node::storage::config_files;
+use quorate_runner::files;
+use quorate_settings::paths::Paths;
+use quorate_settings::{config_files, service};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::volume::{self, SharedTop};

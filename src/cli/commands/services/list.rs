@@ -1,12 +1,11 @@
 //! `quorate service list` and `quorate service show`, which print the state of the services.
 
-use quorate_config::assessment;
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::{masks, names, service};
-use quorate_config::wire::control::{SCHEMA, StatusReport};
-use quorate_config::wire::findings::Finding;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_settings::paths::Paths;
+use quorate_settings::{masks, names, service};
 use quorate_system::failure::Exit;
+use quorate_wire::control::{SCHEMA, StatusReport};
+use quorate_wire::findings::Finding;
+use quorate_wire::services::{ServiceReport, ServiceState};
 use serde::Serialize;
 
 use super::command_line;
@@ -146,7 +145,7 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
 
 /// Describes the root causes that keep nodes from running `service`, each with its remedy.
 fn obstacles(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
-    let causes = assessment::Causes::of(&status.findings);
+    let causes = quorate_assessment::Causes::of(&status.findings);
     let mut obstacles = Vec::new();
 
     for finding in &status.findings {
@@ -175,7 +174,9 @@ fn affects_service(finding: &Finding, service: &ServiceReport) -> bool {
     // The finding is about the node as a whole. It affects the service only if the node is not
     // ready to run the service, and this finding is one of the reasons (`blocks_takeover`).
     let is_unready = service.nodes.iter().any(|copy| copy.node == *node && !copy.ready);
-    !service.removed && is_unready && assessment::blocks_takeover(finding, Some(&service.name))
+    !service.removed
+        && is_unready
+        && quorate_assessment::blocks_takeover(finding, Some(&service.name))
 }
 
 /// Returns the colour in which the state of `service` is printed.

@@ -29,13 +29,13 @@ mod rollout;
 
 use std::time::Duration;
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::service::{self, NAME_RULE};
-use quorate_config::settings::suggest::did_you_mean;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::ServiceReport;
-use quorate_node::runner::{self, StartedBy, helper};
+use quorate_runner::{StartedBy, helper};
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::service::{self, NAME_RULE};
+use quorate_settings::suggest::did_you_mean;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::ServiceReport;
 use rustix::process::Pid;
 
 use crate::args::{Args, UsageError};
@@ -195,7 +195,7 @@ pub(super) const RUNNER: CommandSpec = CommandSpec {
         switch("with-program", "read that daemon's program from standard input"),
     ],
     access: Access::Daemon,
-    ..spec(runner::NAME, Internal, "run the services of this node", |args| {
+    ..spec(quorate_runner::NAME, Internal, "run the services of this node", |args| {
         let daemon = args.number("child-of")?.and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
         let started_by = match daemon {
             Some(daemon) if args.has("with-program") => StartedBy::DaemonWithProgram(daemon),
@@ -203,7 +203,7 @@ pub(super) const RUNNER: CommandSpec = CommandSpec {
             None => StartedBy::Init,
         };
         action(move |paths, _| {
-            runner::run(paths, started_by)
+            quorate_runner::run(paths, started_by)
                 .map(|()| Exit::Done)
                 .map_err(|why| Failure::new(Exit::TryAgain, why))
         })

@@ -6,15 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::settings::service::{self, Service, ServiceAddress};
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::{RECORDED_ADDRESSES_MAX, ServiceState};
-use quorate_node::runner;
-use quorate_node::runner::trial::{Trial, TrialResult};
+use quorate_runner::trial::{Trial, TrialResult};
+use quorate_settings::cluster;
+use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::service::{self, Service, ServiceAddress};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::{RECORDED_ADDRESSES_MAX, ServiceState};
 
 use super::file::{file_of, io_failure, owners_for_runner};
 use super::{POLL_EVERY, REPLICATION_TIMEOUT};
@@ -109,7 +108,7 @@ fn check_directories(paths: &Paths, trial: &Trial) -> Result<(), String> {
     if init_service::runner_of(paths).is_some() {
         return Ok(());
     }
-    trial.check_directory(&runner::directory_of_child(paths), owners)
+    trial.check_directory(&quorate_runner::directory_of_child(paths), owners)
 }
 
 /// Returns an error for each of the `addresses` of the service `name` that another machine uses. An

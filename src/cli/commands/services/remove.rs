@@ -1,8 +1,8 @@
 //! `quorate service remove`, which deletes this node's file for a service. On the master, it also
 //! removes the service from the cluster.
 
-use quorate_config::settings::names;
-use quorate_config::settings::paths::Paths;
+use quorate_settings::names;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::Exit;
 
 use super::file::{delete, file_of, lock};

@@ -8,12 +8,12 @@
 
 use std::path::Path;
 
-use quorate_config::settings::names;
-use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG};
-use quorate_config::wire::control::{Request, StatusReport};
-use quorate_config::wire::services::{ServiceProblem, ServiceReport, ServiceRequest};
+use quorate_settings::names;
+use quorate_settings::paths::{Paths, SYSTEM_CONFIG};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::init::Init;
+use quorate_wire::control::{Request, StatusReport};
+use quorate_wire::services::{ServiceProblem, ServiceReport, ServiceRequest};
 
 use super::{REQUEST_TIMEOUT, find};
 use crate::client::{self, ANSWER_LIMIT, ClientError};

@@ -12,15 +12,13 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use quorate_config::settings::paths::Paths;
-use quorate_config::settings::{
-    ConfigError, assignment, extension, masks, names, service, service_edit,
-};
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::services::{OLDER_RELEASE, ServiceProblem, ServiceReport};
+use quorate_settings::paths::Paths;
+use quorate_settings::{ConfigError, assignment, extension, masks, names, service, service_edit};
 use quorate_system::atomic_file;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::StatusReport;
+use quorate_wire::services::{OLDER_RELEASE, ServiceProblem, ServiceReport};
 
 use super::control::is_listed_as_stopped;
 use super::file::{FileBase, file_of, read_installed, store, unchanged};

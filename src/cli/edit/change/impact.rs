@@ -5,12 +5,12 @@
 //! | this node cannot reach a majority of the new voters | rejected, unless `--force` is given |
 //! | the master becomes ineligible | rejected, unless `--transfer` is given and a successor exists |
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::{DocumentReport, Request, StatusReport};
 use quorate_protocol::membership::{Member, Membership};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::control::{DocumentReport, Request, StatusReport};
 
 use super::{ChangeFlags, NAME, edit_failure};
 use crate::client::{self, ANSWER_LIMIT};

@@ -5,11 +5,11 @@
 
 use std::path::Path;
 
-use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
-use quorate_config::settings::{cluster, names};
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
+use quorate_settings::paths::ResolvedPath;
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
+use quorate_settings::{cluster, names};
 use quorate_system::failure::Failure;
 
 use super::{Change, NAME, NewNode};

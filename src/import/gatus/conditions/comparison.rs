@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::duration;
+use quorate_settings::duration;
 use regex_lite::{Regex, escape};
 
 /// The comparison operators, each with the operator that applies if the operands are swapped.

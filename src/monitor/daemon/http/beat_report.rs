@@ -9,8 +9,8 @@
 //! | gatus | `success` and `error` | api/external_endpoint.go |
 
 use quorate_alerting::command::MonitorCommand;
-use quorate_config::settings::percent_encoding::percent_decoded;
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line, without_colors};
+use quorate_settings::percent_encoding::percent_decoded;
 use serde_json::Value;
 
 /// The names of the fields that are interpreted, in the query or in the body.

@@ -8,9 +8,9 @@
 
 use std::net::IpAddr;
 
-use quorate_config::settings::percent_encoding::percent_decoded;
-use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, Method};
 use quorate_probe::client::coding;
+use quorate_settings::percent_encoding::percent_decoded;
+use quorate_wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, Method};
 
 use crate::daemon::CommandError;
 use crate::daemon::http::{MonitoringRoutes, beat_report, unavailable};

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use quorate_alerting::observation::ProbeOutcome;
-use quorate_config::settings::http::IpNetwork;
-use quorate_config::wire::http::{HttpRequest, HttpResponse};
-use quorate_config::wire::prometheus::{self, PrometheusText};
+use quorate_settings::http::IpNetwork;
+use quorate_wire::http::{HttpRequest, HttpResponse};
+use quorate_wire::prometheus::{self, PrometheusText};
 
 use crate::daemon::http::{metrics, unavailable};
 use crate::daemon::{Monitor, check};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_alerting::record::{CheckState, ContactState, Subject};
-use quorate_config::wire::prometheus::Kind::{Counter, Gauge};
-use quorate_config::wire::prometheus::{PrometheusText, bool_value, seconds};
 use quorate_protocol::time::WallTime;
+use quorate_wire::prometheus::Kind::{Counter, Gauge};
+use quorate_wire::prometheus::{PrometheusText, bool_value, seconds};
 
 use crate::daemon::{MonitorView, report};
 

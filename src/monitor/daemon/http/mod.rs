@@ -13,15 +13,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::http::HttpSettings;
-use quorate_config::settings::percent_encoding::percent_decoded;
-use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse};
-use quorate_config::wire::json;
-use quorate_config::wire::prometheus::PrometheusText;
 use quorate_node::extension::HttpRoutes;
 use quorate_node::http::cache::ResponseCache;
 use quorate_node::http::later;
+use quorate_settings::http::HttpSettings;
+use quorate_settings::percent_encoding::percent_decoded;
 use quorate_supervisor::child_limits;
+use quorate_wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse};
+use quorate_wire::json;
+use quorate_wire::prometheus::PrometheusText;
 
 use crate::daemon::http::blackbox::Blackbox;
 use crate::daemon::{Monitor, MonitorView, report};

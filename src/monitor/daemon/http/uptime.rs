@@ -2,10 +2,10 @@
 //! bars and charts from them.
 
 use quorate_alerting::record::Subject;
-use quorate_config::wire::control::SCHEMA;
-use quorate_config::wire::http::{HttpRequest, HttpResponse};
-use quorate_config::wire::json;
 use quorate_node::http::cache::ResponseCache;
+use quorate_wire::control::SCHEMA;
+use quorate_wire::http::{HttpRequest, HttpResponse};
+use quorate_wire::json;
 
 use crate::daemon::http::{NO_SUCH_CHECK, cached};
 use crate::daemon::{MonitorView, report};

@@ -19,10 +19,10 @@ use log::Level;
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::message::{ContactMessage, SendFailure};
 use quorate_alerting::sending::quorum::{self, QuorumAlert, QuorumMemory, QuorumWatch};
-use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
 use quorate_system::atomic_file;
 use quorate_system::clock::pause;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 

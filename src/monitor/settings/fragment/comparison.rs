@@ -1,6 +1,6 @@
 //! Compares the entries of a fragment with the entries of cluster.yaml.
 
-use quorate_config::settings::yaml::YamlNode;
+use quorate_settings::yaml::YamlNode;
 
 use super::{get, pairs};
 use crate::settings::definition::NOT_IDENTIFYING;

@@ -1,9 +1,9 @@
 //! Copies list items from one YAML text to another, together with their comments. If the list is
 //! edited as text, the result is parsed again and compared with the expected list.
 
-use quorate_config::settings::spans::{Spans, Step};
-use quorate_config::settings::yaml::{self, YamlNode};
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, entries};
+use quorate_settings::spans::{Spans, Step};
+use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, entries};
 
 use super::{FILE, UNUSUAL, get};
 

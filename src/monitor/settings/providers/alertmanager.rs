@@ -1,9 +1,9 @@
 //! The keys of an Alertmanager contact.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Mapping, Shape, Spelling, keys, text};
-use quorate_config::settings::reader::Field;
 use quorate_probe::settings::secret::Login;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Mapping, Shape, Spelling, keys, text};
+use quorate_settings::reader::Field;
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
 use crate::settings::request::{BEARER, HttpReceiver, SERVER};

@@ -2,7 +2,7 @@
 //! (<https://discord.com/developers/docs/resources/webhook>).
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::Secrecy;
+use quorate_settings::keys::Secrecy;
 use serde_json::json;
 
 use super::{ChatMessage, ChatProvider, ContactChannel, Provider, Urgency};

@@ -1,9 +1,9 @@
 //! The keys of a mail contact.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Mapping, Spelling, Type, choice, keys, mapping, text};
-use quorate_config::settings::reader::Field;
 use quorate_probe::settings::secret::Login;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Mapping, Spelling, Type, choice, keys, mapping, text};
+use quorate_settings::reader::Field;
 
 use super::{ContactChannel, Provider};
 

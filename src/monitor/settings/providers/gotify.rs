@@ -2,8 +2,8 @@
 //! Gotify only interprets Markdown if `extras` requests it.
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::{Mapping, keys, mapping, whole};
 use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::keys::{Mapping, keys, mapping, whole};
 use serde_json::json;
 
 use super::{ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, TEXT_BYTES_MAX};

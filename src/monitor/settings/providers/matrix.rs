@@ -7,10 +7,10 @@
 //! are notified (see "User and room mentions" in the specification).
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Mapping, keys, mapping, text};
-use quorate_config::settings::reader::Field;
 use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Mapping, keys, mapping, text};
+use quorate_settings::reader::Field;
 use serde_json::json;
 
 use super::{

@@ -22,8 +22,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::{COMMAND, Kind, Secrecy, Type};
 use quorate_probe::settings::secret::Secret;
+use quorate_settings::keys::{COMMAND, Kind, Secrecy, Type};
 
 use super::escape::Syntax;
 use super::request::{HttpReceiver, ProviderRequest, RequestHead};

@@ -2,11 +2,11 @@
 //! earlier message that has the same sequence id.
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{Mapping, Spelling, Type, keys, whole};
-use quorate_config::settings::reader::Field;
 use quorate_probe::settings::secret::Login;
 use quorate_probe::settings::url::Url;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{Mapping, Spelling, Type, keys, whole};
+use quorate_settings::reader::Field;
 
 use super::{
     ChatMessage, ChatProvider, ContactChannel, MessageColor, Provider, SEE_MANUAL, TEXT_BYTES_MAX,

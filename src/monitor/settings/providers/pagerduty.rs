@@ -1,7 +1,7 @@
 //! The keys of a PagerDuty contact.
 
-use quorate_config::settings::keys::{Mapping, keys, mapping, one_of};
 use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::keys::{Mapping, keys, mapping, one_of};
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
 use crate::settings::request::{HttpReceiver, SERVER};

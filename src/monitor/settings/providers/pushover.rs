@@ -1,8 +1,8 @@
 //! The Pushover provider (<https://pushover.net/api>).
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::{Mapping, keys, mapping, whole};
 use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::keys::{Mapping, keys, mapping, whole};
 
 use super::{ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, Urgency};
 use crate::settings::escape::Syntax;

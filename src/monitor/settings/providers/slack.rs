@@ -3,7 +3,7 @@
 //! and `>` as special.
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::Secrecy;
+use quorate_settings::keys::Secrecy;
 use serde_json::json;
 
 use super::{ChatMessage, ChatProvider, ContactChannel, MessageColor, Provider, TEXT_BYTES_MAX};

@@ -3,7 +3,7 @@
 //! The workflow accepts a message of at most 28 KB that contains an Adaptive Card.
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::{Release, Secrecy};
+use quorate_settings::keys::{Release, Secrecy};
 use serde_json::{Value, json};
 
 use super::{ChatMessage, ChatProvider, ContactChannel, MessageColor, Provider, TEXT_BYTES_MAX};

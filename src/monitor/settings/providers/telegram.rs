@@ -2,8 +2,8 @@
 //! `parse_mode`, so Telegram interprets no markup.
 
 use quorate_alerting::message::SendFailure;
-use quorate_config::settings::keys::{Mapping, Type, ValueType, keys, mapping, whole};
 use quorate_probe::settings::secret::{SECRET, Secret};
+use quorate_settings::keys::{Mapping, Type, ValueType, keys, mapping, whole};
 use serde_json::json;
 
 use super::{

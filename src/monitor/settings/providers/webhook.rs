@@ -1,13 +1,13 @@
 //! The keys of a webhook contact.
 
-use quorate_config::settings::error::ConfigError;
-use quorate_config::settings::keys::{
-    Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
-};
-use quorate_config::settings::reader::Field;
 use quorate_probe::settings::headers::HEADERS;
 use quorate_probe::settings::secret::{Login, SECRET, Secret};
 use quorate_probe::settings::url::Url;
+use quorate_settings::error::ConfigError;
+use quorate_settings::keys::{
+    Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
+};
+use quorate_settings::reader::Field;
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
 use crate::settings::request::{BEARER, HttpReceiver, SECRET_URL};

@@ -134,7 +134,7 @@ fn the_error_for_an_invalid_schedule_names_the_invalid_field() {
         ("@reboot", "it is not @hourly"),
     ] {
         let text = format!("{SHOP}checks: [{{name: a, beat: '{schedule}'}}]");
-        let problem = quorate_config::settings::cluster::parse(&text, "f").unwrap_err().to_string();
+        let problem = quorate_settings::cluster::parse(&text, "f").unwrap_err().to_string();
         assert!(problem.contains(expected), "{problem}");
     }
 }

@@ -3,16 +3,16 @@
 use std::time::{Duration, SystemTime};
 
 use quorate_alerting::config::CheckMode;
-use quorate_config::settings::cluster;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_monitor::daemon::windows::Windows;
 use quorate_monitor::settings;
 use quorate_node::documents::voter_support;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_wire::hello::FeatureLevel;
 
 use super::{SHOP, assert_refused, refusal};
 

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::masks;
-use quorate_config::settings::yaml_edit::changes::as_json;
 use quorate_monitor::settings;
 use quorate_monitor::settings::fragment::{self, is_fragment};
+use quorate_settings::masks;
+use quorate_settings::yaml_edit::changes::as_json;
 
 use super::SHOP;
 

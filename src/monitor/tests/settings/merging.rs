@@ -3,11 +3,11 @@
 //!
 //! In the command lines of these tests, `~` stands for a space within an argument.
 
-use quorate_config::settings::keys::{Mapping, Shape};
-use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::settings::{assignment, cluster, destination, masks, service, service_edit};
 use quorate_monitor::settings::pages::PAGE;
 use quorate_monitor::settings::{CHECK, CONTACT};
+use quorate_settings::keys::{Mapping, Shape};
+use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_settings::{assignment, cluster, destination, masks, service, service_edit};
 use serde_json::{Value, json};
 
 use super::SHOP;

@@ -1,8 +1,8 @@
 //! Tests of how references to an entry of cluster.yaml are updated when the entry is removed,
 //! either on the command line or in a web form.
 
-use quorate_config::settings::yaml_edit::changes::{self, PathChange};
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
+use quorate_settings::yaml_edit::changes::{self, PathChange};
+use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
 use serde_json::json;
 
 use super::SHOP;

@@ -5,11 +5,11 @@
 use std::ffi::OsString;
 
 use quorate_cli::parse;
-use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::{assignment, cluster, service, service_edit, time, yaml_edit};
 use quorate_monitor::commands::entry::EntryCommand;
 use quorate_monitor::commands::window::{in_one_zone, local_date};
 use quorate_monitor::settings::{self, review};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::{assignment, cluster, service, service_edit, time, yaml_edit};
 use quorate_system::clock::wall_text_of_seconds;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Tests that an automatic edit of a check changes as little of the text of cluster.yaml as
 //! possible.
 
-use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue, write};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue, write};
 
 use super::SHOP;
 

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::{duration, names};
-use quorate_config::wire::control::{NextStepReport, RankReport, RankingReport};
 use quorate_protocol::membership::{ClusterConfig, MemberRole, Policy, Unheard};
 use quorate_protocol::outlook::NextStep;
 use quorate_protocol::status::{FailoverBlocker, Ineligibility, LagLimit, RankedMember, Status};
 use quorate_protocol::time::as_ms;
+use quorate_settings::{duration, names};
+use quorate_wire::control::{NextStepReport, RankReport, RankingReport};
 
 use super::failback;
 

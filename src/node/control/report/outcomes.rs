@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::codes::{self, Code};
-use quorate_config::wire::control::{EditReport, HandoverReport, SCHEMA};
-use quorate_config::wire::words::{EditVerdict, HandoverOutcome};
 use quorate_protocol::effects::{ClientReply, EditOutcome};
 use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::outlook::PendingFailback;
 use quorate_protocol::types::NodeId;
+use quorate_wire::codes::{self, Code};
+use quorate_wire::control::{EditReport, HandoverReport, SCHEMA};
+use quorate_wire::words::{EditVerdict, HandoverOutcome};
 
 use super::{FormerMasters, failback, stopping};
 use crate::core::driver::View;

@@ -8,17 +8,17 @@ use std::fmt;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::attachment;
-use quorate_config::wire::codec::WireError;
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use quorate_protocol::types::Hash;
 use quorate_system::clock::retry;
+use quorate_system::logger::repeated;
+use quorate_wire::attachment;
+use quorate_wire::codec::WireError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Driver;
-use crate::events::logger::repeated;
 
 /// How long an edit is retried after a temporary rejection, for example because an update of the
 /// attachment is still pending.

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::control::EventReport;
 use quorate_protocol::effects::Event;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Reading};
+use quorate_wire::control::EventReport;
 
 use super::{Core, Driver, Notice};
 use crate::events::history::History;

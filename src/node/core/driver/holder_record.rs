@@ -42,9 +42,6 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::holder_record;
-use quorate_config::wire::services::{SERVICE_RECORD, ServiceRecord};
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::Input;
 use quorate_protocol::holders::{CleanupNeed, HolderRecord, HolderReports};
@@ -53,13 +50,16 @@ use quorate_protocol::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep
 use quorate_protocol::types::{Moment, NodeId, Position, Term};
 use quorate_protocol::undo::UndoState;
 use quorate_system::clock::{self, pause};
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::holder_record;
+use quorate_wire::services::{SERVICE_RECORD, ServiceRecord};
 
 use super::{Core, Driver, Notice, RecordUpdateError};
 use crate::core::lease_holders::ActivationGate;
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 
 /// How long `confirm_fenced` waits for a newly elected master to commit its first update of the
 /// record of holders.

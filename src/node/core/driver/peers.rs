@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::types::NodeId;
+use quorate_wire::hello::FeatureLevel;
 
 use super::{Driver, Notice};
 use crate::network::{ConnectionStatus, Network};

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::state_metadata::HoldOff;
 use quorate_protocol::node::Node;
 use quorate_system::clock::{self, Reading};
+use quorate_wire::state_metadata::HoldOff;
 
 use super::{Core, Driver};
 use crate::storage::disk_metadata::DiskMetadata;

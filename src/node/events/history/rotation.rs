@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::history::{FILE, FILE_BYTES_MAX, OLDER_FILE, event_of};
+use quorate_wire::codes::Code;
+use quorate_wire::history::{FILE, FILE_BYTES_MAX, OLDER_FILE, event_of};
 use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 use rustix::io::Errno;
 

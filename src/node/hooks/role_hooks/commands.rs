@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use quorate_config::settings::hooks::{HookName, Hooks};
 use quorate_protocol::types::Term;
+use quorate_settings::hooks::{HookName, Hooks};
 use quorate_supervisor::hooks::BEAT;
 use quorate_supervisor::hooks::messages::{HookCommand, HookExit, HookSpec};
 use quorate_system::clock;

@@ -13,7 +13,6 @@
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::codes::Code;
 use quorate_supervisor::channel::ChannelMessage;
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::hooks::messages::{HookCommand, HookReport};
@@ -22,10 +21,11 @@ use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::Left;
 use quorate_supervisor::resume_timer;
 use quorate_system::clock;
+use quorate_system::logger::repeated;
+use quorate_wire::codes::Code;
 
 use super::{NOT_CLEANED_UP, RoleHooks, SupervisorState};
 use crate::events::DaemonEvent;
-use crate::events::logger::repeated;
 use crate::hooks::outcome;
 use crate::hooks::scheduler::SchedulerInput;
 

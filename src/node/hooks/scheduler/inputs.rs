@@ -4,8 +4,8 @@
 //! `next_action` returns before it decides anything new. The parent module lists the legal
 //! combinations of state.
 
-use quorate_config::settings::hooks::OnFail;
 use quorate_protocol::types::{Moment, Term};
+use quorate_settings::hooks::OnFail;
 use quorate_supervisor::hooks::messages::HookExit;
 
 use super::{

@@ -4,19 +4,18 @@
 
 use std::sync::Arc;
 
-use quorate_config::wire::cluster_query::ClusterAnswer;
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::Leadership;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::NodeId;
+use quorate_wire::cluster_query::ClusterAnswer;
 use rustls::ClientConfig;
 
 use super::{Found, Origin, Question};
 use crate::input_sink::ClusterState;
-use crate::network::callback;
 use crate::network::identity_checks::recoveries::Proved;
 use crate::network::state::NetworkState;
-use crate::network::tls;
+use crate::network::{callback, tls};
 
 /// Sends a cluster query to `peer`, which has authenticated with its expected key but has rejected
 /// our key. The peer may belong to another cluster: one that was founded separately with the same

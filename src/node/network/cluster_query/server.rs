@@ -11,14 +11,14 @@
 
 use std::sync::Arc;
 
-use quorate_config::wire::cluster_query::{
-    ClusterAnswer, ClusterQuery, SameCluster, disk_named, named, tag_of,
-};
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::{Claim, Leadership, Verdict};
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{Pin, StorageId};
 use quorate_system::poll::Deadline;
+use quorate_wire::cluster_query::{
+    ClusterAnswer, ClusterQuery, SameCluster, disk_named, named, tag_of,
+};
 use rustls::pki_types::CertificateDer;
 
 use super::{OwnCluster, has_older_voter};

@@ -26,10 +26,6 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use quorate_config::wire::cluster_query::{ClusterAnswer, Successor, tag_of};
-use quorate_config::wire::codes::{Code, Severity};
-use quorate_config::wire::hello::HelloError;
-use quorate_config::wire::state_metadata::Former;
 use quorate_protocol::effects::Input;
 use quorate_protocol::meeting::{
     Claim, DecisionWait, Exclusions, Standing, Tag, Verdict, ends_beside_rival,
@@ -37,6 +33,10 @@ use quorate_protocol::meeting::{
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{ClusterId, NodeId, Pin};
 use quorate_system::thread::lock;
+use quorate_wire::cluster_query::{ClusterAnswer, Successor, tag_of};
+use quorate_wire::codes::{Code, Severity};
+use quorate_wire::hello::HelloError;
+use quorate_wire::state_metadata::Former;
 
 use super::IdentityChecks;
 use crate::events::DaemonEvent;

@@ -23,10 +23,10 @@ use quorate_protocol::durable::Document;
 use quorate_protocol::message::{Append, Message};
 use quorate_protocol::types::Hash;
 use quorate_system::epoll::Wants;
+use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 
 use super::Wake;
-use crate::events::logger::repeated;
 use crate::network::backoff::DialBackoff;
 use crate::network::callback;
 use crate::network::link_condition::LinkCondition;

@@ -19,11 +19,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_config::wire::control::LinkState;
-use quorate_config::wire::hello::{Hello, HelloError};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::control::LinkState;
+use quorate_wire::hello::{Hello, HelloError};
 use rustls::ClientConfig;
 
 use super::link::PeerLink;

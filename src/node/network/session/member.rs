@@ -11,16 +11,16 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use quorate_config::wire::callback::Ticket;
-use quorate_config::wire::codec::{self, WireError};
-use quorate_config::wire::findings::SelfReport;
-use quorate_config::wire::frame::{self, Class, Frame};
-use quorate_config::wire::hello::Hello;
-use quorate_config::wire::patch::Holdings;
 use quorate_protocol::message::Message;
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
+use quorate_wire::callback::Ticket;
+use quorate_wire::codec::{self, WireError};
+use quorate_wire::findings::SelfReport;
+use quorate_wire::frame::{self, Class, Frame};
+use quorate_wire::hello::Hello;
+use quorate_wire::patch::Holdings;
 
 use super::{Session, SessionError, patches};
 use crate::network::document_parser::QuickConfig;

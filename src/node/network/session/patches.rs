@@ -10,13 +10,13 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
-use quorate_config::wire::codec::{self, WireError};
-use quorate_config::wire::frame::{self, Class};
-use quorate_config::wire::patch::{self, Holdings, PATCH_MAX};
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::Message;
 use quorate_system::poll::{Deadline, Interest, wait};
 use quorate_system::thread::{lock, spawn_with_stack};
+use quorate_wire::codec::{self, WireError};
+use quorate_wire::frame::{self, Class};
+use quorate_wire::patch::{self, Holdings, PATCH_MAX};
 use rustix::net::sockopt;
 
 use super::{PartialWrite, Session, SessionError, frame_of};

@@ -8,9 +8,9 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::operator::{self, Greeting};
 use quorate_system::poll::{Deadline, wait_for_either};
+use quorate_wire::frame::Class;
+use quorate_wire::operator::{self, Greeting};
 use rustix::net::sockopt;
 
 use super::{FRAME_LIMIT, Session, SessionError};

@@ -4,12 +4,12 @@
 //! The client selects the protocol by ALPN. All methods that send or receive block until they are
 //! done, or until a deadline passes.
 
-use quorate_config::wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
-use quorate_config::wire::codec::ConfigParser;
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::join::{self, JoinAnswer, JoinRequest};
-use quorate_config::wire::{peer_link, roll_call};
 use quorate_system::poll::Deadline;
+use quorate_wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
+use quorate_wire::codec::ConfigParser;
+use quorate_wire::frame::Class;
+use quorate_wire::join::{self, JoinAnswer, JoinRequest};
+use quorate_wire::{peer_link, roll_call};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -14,11 +14,11 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use quorate_config::settings::address::Address;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::types::{Label, NodeId};
+use quorate_settings::address::Address;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::hello::Hello;
 
 use super::NetworkState;
 use super::inbound::InboundSession;

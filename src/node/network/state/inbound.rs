@@ -9,15 +9,15 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use quorate_config::wire::callback::Ticket;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::SelfReport;
-use quorate_config::wire::hello::{Hello, HelloError};
-use quorate_config::wire::state_metadata::DiskProgress;
 use quorate_protocol::duplicate_detector::HelloVerdict;
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_system::poll::Waker;
 use quorate_system::thread::lock;
+use quorate_wire::callback::Ticket;
+use quorate_wire::codes::Code;
+use quorate_wire::findings::SelfReport;
+use quorate_wire::hello::{Hello, HelloError};
+use quorate_wire::state_metadata::DiskProgress;
 
 use super::NetworkState;
 use crate::events::DaemonEvent;

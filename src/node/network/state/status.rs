@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::LinkState;
-use quorate_config::wire::findings::SelfReport;
-use quorate_config::wire::words::Dialing;
 use quorate_protocol::types::NodeId;
 use quorate_system::thread::lock;
+use quorate_wire::codes::Code;
+use quorate_wire::control::LinkState;
+use quorate_wire::findings::SelfReport;
+use quorate_wire::words::Dialing;
 
 use super::NetworkState;
 use crate::network::link_condition::LinkCondition;

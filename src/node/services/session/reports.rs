@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_config::settings::duration;
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::services::{LocalService, RunnerReport, RunnerUndo, ServiceState};
+use quorate_settings::duration;
+use quorate_wire::codes::Code;
+use quorate_wire::services::{LocalService, RunnerReport, RunnerUndo, ServiceState};
 
 use crate::core::driver::Notice;
 use crate::events::DaemonEvent;

@@ -5,8 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use crossbeam_channel::{Sender, bounded, select};
-use quorate_config::wire::services::RunnerOrder;
 use quorate_system::thread::spawn;
+use quorate_wire::services::RunnerOrder;
 
 use crate::services::Services;
 

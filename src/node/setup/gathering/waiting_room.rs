@@ -8,18 +8,18 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::paths::Paths;
-use quorate_config::wire::control::Response;
-use quorate_config::wire::control_frame;
 use quorate_protocol::types::Pin;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::paths::Paths;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::control::Response;
+use quorate_wire::control_frame;
 
 use crate::control::socket::ControlSocket;
-use crate::events::logger;
 use crate::events::transient::START_WITHIN;
 use crate::network::handshake_limit::HandshakeSlots;
 use crate::network::keys::pin_of;

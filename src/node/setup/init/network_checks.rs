@@ -4,14 +4,14 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::resolve::resolved;
-use quorate_config::wire::cluster_query::{ClusterAnswer, SameCluster};
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::membership::Member;
+use quorate_settings::address::Address;
+use quorate_settings::node::NodeSettings;
+use quorate_settings::resolve::resolved;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::cluster_query::{ClusterAnswer, SameCluster};
 
 use crate::network::cluster_query::{Found, Origin, Question};
 use crate::network::connect::Sources;

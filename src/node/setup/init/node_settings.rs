@@ -3,14 +3,14 @@
 
 use std::path::Path;
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::node::{self, NAME_RULE, NodeSettings};
 use quorate_protocol::types::NodeId;
+use quorate_settings::address::Address;
+use quorate_settings::config_files;
+use quorate_settings::node::{self, NAME_RULE, NodeSettings};
 use quorate_system::failure::{Exit, Failure};
 
 use super::InitOptions;
 use super::own_address::{self, OwnAddress};
-use crate::storage::config_files;
 
 /// The planned identity of this node, before anything is created.
 pub(crate) struct InitPlan {

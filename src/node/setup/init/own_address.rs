@@ -3,8 +3,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_config::settings::address::Address;
-use quorate_config::settings::resolve::resolved;
+use quorate_settings::address::Address;
+use quorate_settings::resolve::resolved;
 use quorate_system::interfaces::Interfaces;
 
 use crate::network::connect::{is_link_local, routed_source};

@@ -4,18 +4,17 @@
 
 use std::path::Path;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::wire::backup::Backup;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Durable, Identity};
+use quorate_settings::cluster::parse_config;
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::{cluster, config_files};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::backup::Backup;
 
 use crate::setup::init::{CommandOutput, InitOptions, member, plan, write_first_state};
 use crate::setup::recovery::files;
-use crate::storage::config_files;
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 
 /// Implements `quorate backup FILE`. This works with or without a running daemon.

@@ -2,13 +2,13 @@
 //! state was moved to this machine or directory, and is not a copy. The command rejects a disk that
 //! is known to have been rolled back.
 
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::paths::Paths;
+use quorate_disk::state_dir::StateDir;
+use quorate_settings::cluster::parse_config;
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::setup::init::CommandOutput;
 use crate::storage::machine_binding;
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 
 /// Binds the state to the current machine and directory.

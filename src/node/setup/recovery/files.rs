@@ -5,11 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::wire::backup::Backup;
-use quorate_config::wire::record::{self, RecordError};
+use quorate_settings::cluster::parse_config;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::backup::Backup;
+use quorate_wire::record::{self, RecordError};
 
 use crate::storage::state_file::STATE_FILE_MAX;
 

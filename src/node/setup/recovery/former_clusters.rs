@@ -7,9 +7,9 @@
 
 use std::iter;
 
-use quorate_config::wire::backup::Backup;
-use quorate_config::wire::state_metadata::Former;
 use quorate_protocol::types::NodeId;
+use quorate_wire::backup::Backup;
+use quorate_wire::state_metadata::Former;
 
 use crate::setup::recovery::recover::Survivor;
 

@@ -6,9 +6,9 @@
 
 use std::fmt::Write as _;
 
-use quorate_config::settings::cluster;
 use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::types::{ClusterId, Term};
+use quorate_settings::cluster;
 
 /// The top-level keys whose values belong to the old generation and are dropped. Some of them, such
 /// as `id`, `generation` and `nodes`, are written again with new values.

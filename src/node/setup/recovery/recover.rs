@@ -13,32 +13,31 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
-use quorate_config::settings::paths::{Paths, STATE_FILE};
-use quorate_config::wire::attachment;
-use quorate_config::wire::backup::Backup;
-use quorate_config::wire::document_archive::Archive;
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::recovery;
 use quorate_protocol::types::{NodeId, Pin, Position};
-use quorate_system::clock;
+use quorate_settings::cluster::parse_config;
+use quorate_settings::extension::{self, NEEDS_FULL_BUILD};
+use quorate_settings::paths::{Paths, STATE_FILE};
+use quorate_settings::{cluster, config_files};
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::{clock, logger};
+use quorate_wire::attachment;
+use quorate_wire::backup::Backup;
+use quorate_wire::document_archive::Archive;
+use quorate_wire::state_metadata::StateMetadata;
 
 use crate::documents::export::FILE;
-use crate::events::logger;
 use crate::membership::author;
 use crate::setup::init::{CommandOutput, InitPlan, plan};
 use crate::setup::recovery::backup::{at, options};
 use crate::setup::recovery::new_generation::{self, Generation};
 use crate::setup::recovery::{files, former_clusters, set_aside, voter_probe};
 use crate::setup::{identity, load_state};
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
-use crate::storage::{RENEW, config_files, machine_binding};
+use crate::storage::{RENEW, machine_binding};
 
 /// How far back a recovery searches the earlier versions of cluster.yaml for a longer `dead_after`,
 /// in milliseconds.

@@ -1,18 +1,17 @@
 //! Implements `quorate init --renew`, which gives a disk a new storage id if its record of votes is
 //! lost or untrustworthy (R52). The old state is kept under another name.
 
-use quorate_config::settings::cluster::parse_config;
-use quorate_config::settings::paths::STATE_FILE;
-use quorate_config::wire::history;
-use quorate_config::wire::record;
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::Durable;
+use quorate_settings::cluster::parse_config;
+use quorate_settings::paths::STATE_FILE;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::state_metadata::StateMetadata;
+use quorate_wire::{history, record};
 
 use crate::documents::export::FILE;
 use crate::setup::identity;
 use crate::setup::init::{CommandOutput, InitOptions, node_line_output, plan};
-use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::STATE_FILE_MAX;
 
 /// The maximum number of old states that are kept. It is high enough that occasional renewals never

@@ -9,18 +9,18 @@ use std::io::{self, BufRead, IsTerminal};
 use std::sync::Arc;
 
 use crossbeam_channel::unbounded;
-use quorate_config::settings::node::NodeSettings;
-use quorate_config::wire::backup::Backup;
-use quorate_config::wire::cluster_query::ClusterAnswer;
-use quorate_config::wire::state_metadata::Former;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, StorageId};
+use quorate_settings::node::NodeSettings;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::logger;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
+use quorate_wire::backup::Backup;
+use quorate_wire::cluster_query::ClusterAnswer;
+use quorate_wire::state_metadata::Former;
 
-use crate::events::logger;
 use crate::network::callback::CALLS_WITHIN;
 use crate::network::cluster_query::{Found, Origin, Question, ask_each};
 use crate::network::keys::pin_of;

@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame;
 use serde_json::{Map, Value, json};
 
 use crate::tests::control::socket::{ask, connect, served};

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::control::StatusReport;
 use quorate_node::control::report::{self, StatusInputs};
 use quorate_node::core::driver::View;
 use quorate_node::health::fitness::FitnessReport;
@@ -11,6 +10,7 @@ use quorate_protocol::effects::{ClientReply, EditOutcome, Rejection};
 use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::node::Node;
 use quorate_protocol::types::{Moment, Position, Term};
+use quorate_wire::control::StatusReport;
 
 use crate::tests::fixtures::{founding, member, node};
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::control::EventReport;
 use quorate_node::core::driver::Driver;
 use quorate_node::input_sink::InputSink;
 use quorate_node::storage::state_file::{DiskRole, StateWriter};
@@ -14,6 +13,7 @@ use quorate_protocol::node::Node;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
+use quorate_wire::control::EventReport;
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone};
 

@@ -3,12 +3,10 @@
 
 use std::fs;
 
-use quorate_config::wire::control::DocumentReport;
-use quorate_config::wire::document_archive::{
-    Archive, BYTES_MAX, decode, encode, find, revision_of,
-};
 use quorate_node::documents::archive::surplus;
 use quorate_node::documents::document_report;
+use quorate_wire::control::DocumentReport;
+use quorate_wire::document_archive::{Archive, BYTES_MAX, decode, encode, find, revision_of};
 use tempfile::tempdir;
 
 use test_common::sample::document;

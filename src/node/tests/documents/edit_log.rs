@@ -1,9 +1,9 @@
 //! Tests the line that the log gets for an edit of cluster.yaml.
 
-use quorate_config::settings::cluster::document_and_zones;
 use quorate_node::documents::edit_log::line;
 use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::types::Position;
+use quorate_settings::cluster::document_and_zones;
 use test_common::documents::SHOP;
 
 /// Returns a revision of the sample cluster.yaml with `lines` appended.

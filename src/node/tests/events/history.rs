@@ -6,13 +6,13 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::EventReport;
-use quorate_config::wire::history::{EventLog, FILE, FILE_BYTES_MAX, OLDER_FILE};
 use quorate_node::events::history::{self, History};
 use quorate_node::events::{DaemonEvent, EventRing, Stamp};
 use quorate_protocol::effects::{ChangeReason, Event, StopReason};
 use quorate_protocol::types::Term;
+use quorate_wire::codes::Code;
+use quorate_wire::control::EventReport;
+use quorate_wire::history::{EventLog, FILE, FILE_BYTES_MAX, OLDER_FILE};
 
 use super::acting_log::MemoryFile;
 use crate::tests::core::driver::PATIENCE;

@@ -1,6 +1,5 @@
-//! Tests of events, the event history, and the log.
+//! Tests of events, their lines in the log, and the event history.
 
 pub(crate) mod acting_log;
 pub(crate) mod codes;
 pub(crate) mod history;
-pub(crate) mod logger;

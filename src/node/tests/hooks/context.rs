@@ -1,9 +1,9 @@
 //! Tests of the input that a hook receives: its arguments, its environment, and a JSON object on
 //! stdin.
 
-use quorate_config::settings::hooks::ArgvStyle;
-use quorate_config::wire::environment;
 use quorate_node::hooks::context::{HookContext, HookRole};
+use quorate_settings::hooks::ArgvStyle;
+use quorate_wire::environment;
 use serde_json::{Value, json};
 
 use test_common::schema::{Validator, schema};

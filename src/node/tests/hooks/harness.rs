@@ -16,12 +16,12 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::hooks::OnFail;
 use quorate_node::hooks::scheduler::{
     HookPolicy, HookScheduler, SchedulerAction, SchedulerInput, State,
 };
 use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoState;
+use quorate_settings::hooks::OnFail;
 use quorate_supervisor::hooks::messages::HookExit;
 
 /// A policy with the `master`, `backup` and `no_quorum` hooks, but without a `check` hook.

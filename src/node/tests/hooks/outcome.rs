@@ -1,9 +1,9 @@
 //! Tests of the event that reports the outcome of a hook.
 
-use quorate_config::settings::hooks::HookName;
-use quorate_config::wire::codes::Code;
 use quorate_node::hooks::outcome::{HookOutcome, daemon_event};
+use quorate_settings::hooks::HookName;
 use quorate_supervisor::hooks::messages::HookExit;
+use quorate_wire::codes::Code;
 
 /// Returns the code and message of the event for a `master` hook that ended with `end`. `last` is
 /// the last line of the hook's output.

@@ -34,10 +34,10 @@
 
 use std::time::Duration;
 
-use quorate_config::settings::hooks::OnFail;
 use quorate_node::hooks::scheduler::{CHECK_EVERY, HookPolicy, SchedulerInput, State};
 use quorate_protocol::types::{Rng, Term};
 use quorate_protocol::undo::UndoState;
+use quorate_settings::hooks::OnFail;
 use quorate_supervisor::hooks::messages::HookExit;
 
 use super::harness::{ALL, STOP, SchedulerHarness};

@@ -1,8 +1,8 @@
 //! Tests of the names that a node accepts in the `Host` header of a request.
 
-use quorate_config::settings::http::HttpListen;
-use quorate_config::settings::node::NodeSettings;
 use quorate_node::http::host_header::HostAllowlist;
+use quorate_settings::http::HttpListen;
+use quorate_settings::node::NodeSettings;
 
 use crate::tests::fixtures::node;
 

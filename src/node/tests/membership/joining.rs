@@ -1,15 +1,15 @@
 //! Tests of joining a cluster: which join requests are admitted, given the invitations in
 //! cluster.yaml, and how invitations and tokens are parsed.
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::pending_members::{INVITES_MAX, parse_pending_members};
-use quorate_config::wire::join::{JoinAnswer, JoinRequest};
-use quorate_config::wire::proof::{Proof, kept};
-use quorate_config::wire::token::{InviteId, Secret, Seed, Token, TokenError};
 use quorate_node::membership::admission::{Admission, decide_admission};
 use quorate_node::network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
+use quorate_settings::cluster;
+use quorate_settings::pending_members::{INVITES_MAX, parse_pending_members};
+use quorate_wire::join::{JoinAnswer, JoinRequest};
+use quorate_wire::proof::{Proof, kept};
+use quorate_wire::token::{InviteId, Secret, Seed, Token, TokenError};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 /// The secret value that identifies the TLS session of a join request. The joining node proves that

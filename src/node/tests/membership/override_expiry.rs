@@ -1,10 +1,10 @@
 //! Tests of overrides, the temporary `standby` and `maintenance` settings in cluster.yaml. An
 //! override is removed when it expires, and not earlier.
 
-use quorate_config::settings::{cluster, yaml_edit};
 use quorate_node::control::report;
 use quorate_node::membership::override_expiry::{FirstSeen, has_end, over};
 use quorate_protocol::membership::{ClusterConfig, Override};
+use quorate_settings::{cluster, yaml_edit};
 
 /// 2026-03-01T09:00:00Z, in milliseconds since 1970.
 const NINE: u64 = 1_772_355_600_000;

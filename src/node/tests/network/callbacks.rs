@@ -2,8 +2,8 @@
 //! has dialed itself. A node that cannot dial asks its peer for a *callback*: the peer opens a
 //! second connection, and the node sends on that.
 
-use quorate_config::wire::callback::{MAGIC, Ticket};
-use quorate_config::wire::words::Dialing;
+use quorate_wire::callback::{MAGIC, Ticket};
+use quorate_wire::words::Dialing;
 
 use super::*;
 

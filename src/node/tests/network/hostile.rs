@@ -4,9 +4,9 @@
 //! The `assert_…` functions take a member role, so that the `observers` module can repeat the same
 //! tests for observers.
 
-use quorate_config::wire::cluster_query::{self, ClusterQuery};
-use quorate_config::wire::frame::Frames;
 use quorate_protocol::membership::Membership;
+use quorate_wire::cluster_query::{self, ClusterQuery};
+use quorate_wire::frame::Frames;
 
 use super::*;
 

@@ -6,12 +6,12 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use quorate_config::wire::attachment::with_named;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_protocol::message::{Message, Offer};
 use quorate_protocol::types::Rng;
 use quorate_system::thread::spawn;
+use quorate_wire::attachment::with_named;
 use rustix::net::sockopt;
 
 use super::{Station, document, fetch, parse_config, wait_until};

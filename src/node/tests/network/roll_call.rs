@@ -3,16 +3,16 @@
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
-use quorate_config::settings::peer_list::PeerList;
-use quorate_config::wire::roll_call::{
-    Attendance, FoundingSecret, Prover, RollAnswer, RollCall, digest_of,
-};
 use quorate_node::network::connect::Sources;
 use quorate_node::network::roll_call::{Respondent, Roll, RollOutcome, answer};
 use quorate_node::network::session::{HANDSHAKE_LIMIT, Session};
 use quorate_node::network::tls::{Keys, Listening, calling_roll};
 use quorate_protocol::types::{Hash, NodeId};
+use quorate_settings::peer_list::PeerList;
 use quorate_system::poll::Deadline;
+use quorate_wire::roll_call::{
+    Attendance, FoundingSecret, Prover, RollAnswer, RollCall, digest_of,
+};
 
 /// The ways in which the other side makes its proof. Only the first is valid.
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -3,12 +3,12 @@
 
 use std::fs;
 
-use quorate_config::settings::cluster;
+use quorate_disk::state_dir::StateDir;
 use quorate_node::setup::init::{CommandOutput, InitOptions, prepare};
-use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::types::Term;
+use quorate_settings::cluster;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::tests::fixtures::{TestDir, parse_config};

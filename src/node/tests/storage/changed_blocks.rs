@@ -10,14 +10,14 @@
 
 use std::fs;
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::attachment::attach;
-use quorate_config::wire::record;
-use quorate_config::wire::state_metadata::StateMetadata;
-use quorate_node::storage::changed_blocks::BLOCK;
+use quorate_disk::changed_blocks::BLOCK;
 use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::types::Rng;
+use quorate_settings::cluster;
+use quorate_wire::attachment::attach;
+use quorate_wire::record;
+use quorate_wire::state_metadata::StateMetadata;
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone, parse_config};
 

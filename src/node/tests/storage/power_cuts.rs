@@ -11,11 +11,11 @@
 
 use std::fs;
 
-use quorate_config::wire::record;
-use quorate_node::storage::changed_blocks::{BLOCK, ranges};
-use quorate_node::storage::state_dir::StateDir;
+use quorate_disk::changed_blocks::{BLOCK, ranges};
+use quorate_disk::state_dir::StateDir;
 use quorate_node::storage::state_file::StateFile;
 use quorate_system::failure::Exit;
+use quorate_wire::record;
 
 use test_common::write_steps::{NEW_FILE_STEPS, STEPS, Step};
 

@@ -11,16 +11,16 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::sync::{Arc, Mutex};
 
-use quorate_config::wire::record;
-use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_disk::state_dir::StateDir;
+use quorate_disk::write_error::{DiskVerdict, Step, verdict};
 use quorate_node::input_sink::InputSink;
 use quorate_node::setup::identity;
-use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::{DiskRole, STATE_FILE_MAX, StateFile, StateWriter};
 use quorate_node::storage::volume::{Space, SpaceChange, Volume};
-use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::effects::Input;
 use quorate_system::failure::{Exit, Failure};
+use quorate_wire::record;
+use quorate_wire::state_metadata::StateMetadata;
 use rustix::io::Errno;
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone, chmod, later, parse_config};

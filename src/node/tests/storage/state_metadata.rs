@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_config::wire::backup::Backup;
-use quorate_config::wire::record::{self, RecordError};
-use quorate_config::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
 use quorate_node::storage::disk_metadata::DiskMetadata;
 use quorate_node::storage::machine_binding::{differences, here, joined};
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
+use quorate_wire::backup::Backup;
+use quorate_wire::record::{self, RecordError};
+use quorate_wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone, parse_config};
 

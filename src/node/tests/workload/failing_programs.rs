@@ -1,8 +1,8 @@
 //! Tests of how the masters follow a program of `quorate run --restart` that keeps failing.
 
-use quorate_config::wire::programs::ProgramState;
-use quorate_config::wire::run_session::ProgramHealth;
 use quorate_protocol::types::Term;
+use quorate_wire::programs::ProgramState;
+use quorate_wire::run_session::ProgramHealth;
 
 use crate::workload::failing_programs::{FailureRecord, MasterPrograms};
 

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame;
-use quorate_config::wire::run_session::RunWhile;
 use quorate_node::input_sink::InputSink;
 use quorate_protocol::effects::Input;
 use quorate_protocol::status::CurrentRole;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame;
+use quorate_wire::run_session::RunWhile;
 
 use crate::tests::control::socket::{ask, connect, serve, served};
 use crate::tests::core::driver::{PATIENCE, running, wait_for};

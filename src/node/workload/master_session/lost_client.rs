@@ -22,11 +22,11 @@ use quorate_protocol::durable::Identity;
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, PopulatedCgroup};
 use quorate_system::clock;
+use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Interest, wait, wait_for_waker};
 
 use super::{Incoming, MasterSession, SessionEnd, left_until};
 use crate::core::lease_holders::KillDeadline;
-use crate::events::logger::repeated;
 use crate::workload::process_search;
 use crate::workload::reaper::Reaper;
 use crate::workload::survivors::SurvivorReport;

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, loopback_addresses, report};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 use tempfile::TempDir;
 
 use crate::lab::support::network::{Holder, Network};

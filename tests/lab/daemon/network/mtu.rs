@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quorate_config::wire::codec::hash_of;
+use quorate_wire::codec::hash_of;
 
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::cluster::report;

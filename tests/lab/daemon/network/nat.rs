@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use Side::{Inside, Outside};
-use quorate_config::wire::token::Token;
+use quorate_wire::token::Token;
 use rustix::process::Signal;
 
 use crate::lab::support::network::{Nat, Side};

@@ -10,7 +10,7 @@
 
 use std::fs;
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 use rustix::process::Signal;
 
 use super::{ServiceCluster, problems};

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use quorate_config::wire::services::ServiceState;
 use quorate_system::procfs::children_of;
+use quorate_wire::services::ServiceState;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::ServiceCluster;

@@ -7,7 +7,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 
 use super::{ServiceCluster, problems};
 use crate::support::command::{QUORATE, run};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;

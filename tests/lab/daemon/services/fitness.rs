@@ -9,10 +9,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::TcpStream;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::control::StatusReport;
-use quorate_config::wire::findings::Weight;
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_wire::codes::Code;
+use quorate_wire::control::StatusReport;
+use quorate_wire::findings::Weight;
+use quorate_wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;

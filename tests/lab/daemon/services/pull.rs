@@ -9,9 +9,9 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::control_frame;
-use quorate_config::wire::services::{FileQuery, ServiceRequest};
+use quorate_wire::control::{Request, Response};
+use quorate_wire::control_frame;
+use quorate_wire::services::{FileQuery, ServiceRequest};
 
 use super::*;
 use crate::lab::contrib::recipes::inits::Machine;

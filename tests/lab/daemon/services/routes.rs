@@ -6,7 +6,7 @@
 
 use std::fs;
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 
 use super::ServiceCluster;
 use crate::lab::support::network::Network;

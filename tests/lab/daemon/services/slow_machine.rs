@@ -2,8 +2,8 @@
 
 use std::fs::File;
 
-use quorate_config::settings::service::SERVICES_MAX;
-use quorate_config::wire::services::ServiceState;
+use quorate_settings::service::SERVICES_MAX;
+use quorate_wire::services::ServiceState;
 
 use super::ServiceCluster;
 use crate::lab::support::network::require;

@@ -6,8 +6,8 @@
 
 use std::fs;
 
-use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_system::cgroup::{Own, place_in};
+use quorate_wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::{ONE, ServiceCluster, problems};

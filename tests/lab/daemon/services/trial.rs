@@ -8,9 +8,9 @@
 use std::fs;
 use std::time::Duration;
 
-use quorate_config::wire::control::HandoverReport;
-use quorate_config::wire::services::ServiceState;
 use quorate_system::poll::Deadline;
+use quorate_wire::control::HandoverReport;
+use quorate_wire::services::ServiceState;
 
 use super::ServiceCluster;
 use crate::lab::support::findings::await_cause;

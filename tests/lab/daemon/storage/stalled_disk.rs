@@ -4,7 +4,7 @@
 //! The faults are injected with `order_disk`. For example, `disk fsync 1+ fail 5` makes every
 //! further `fsync` fail with error 5 (`EIO`), and `stall 600000` makes it hang for ten minutes.
 
-use quorate_config::wire::codes::Code;
+use quorate_wire::codes::Code;
 
 use crate::support::cluster::{acting, report};
 use crate::support::fault_injection::FaultyCluster;

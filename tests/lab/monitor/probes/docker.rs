@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::thread;
 
-use quorate_config::settings::percent_encoding::percent_decoded;
+use quorate_settings::percent_encoding::percent_decoded;
 use serde_json::{Value, json};
 
 use super::{Probed, node, probe};

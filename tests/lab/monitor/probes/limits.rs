@@ -12,9 +12,9 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_config::wire::services::ServiceState;
 use quorate_system::clock::pause;
 use quorate_system::thread::spawn;
+use quorate_wire::services::ServiceState;
 use rustix::process::{Signal, kill_process};
 
 use super::{Probed, answering, node, page, probe, probe_on, request, server, site};

@@ -229,8 +229,8 @@ fn all_json_output_matches_the_schema_and_every_field_occurs_with_a_value() {
     // jobs. This cluster has neither, so exempt those structs. Other tests validate them.
     let exempt_sources = concat!(
         include_str!("../../../../src/monitor/formats.rs"),
-        include_str!("../../../../src/config/wire/monitoring.rs"),
-        include_str!("../../../../src/config/wire/jobs.rs")
+        include_str!("../../../../src/wire/monitoring.rs"),
+        include_str!("../../../../src/wire/jobs.rs")
     );
     let is_exempt = |field: &&String| {
         let definition = field.split('.').next().unwrap();

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::thread;
 
-use quorate_config::wire::control::{InviteReport, StatusReport};
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::join::JoinRequest;
-use quorate_config::wire::proof::{EXPORT_LABEL, Proof};
-use quorate_config::wire::token::{Secret, Token};
 use quorate_node::network::tls::{self, Keys};
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
+use quorate_wire::control::{InviteReport, StatusReport};
+use quorate_wire::frame::Class;
+use quorate_wire::join::JoinRequest;
+use quorate_wire::proof::{EXPORT_LABEL, Proof};
+use quorate_wire::token::{Secret, Token};
 use serde_json::Value;
 
 use crate::process::daemon::network::hostile::{Session, call, framed};

@@ -7,11 +7,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::control::KeyReport;
 use quorate_node::network::next_key::SpareKeys;
 use quorate_node::network::tls::{self, Keys, PinnedKeys};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster;
+use quorate_wire::control::KeyReport;
 
 use crate::process::daemon::network::hostile::{Session, call};
 use crate::support::cluster::{Cluster, acting, report};

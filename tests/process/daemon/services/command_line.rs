@@ -4,8 +4,8 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quorate_config::wire::codes::Code;
-use quorate_config::wire::services::{ServiceProblem, ServiceState};
+use quorate_wire::codes::Code;
+use quorate_wire::services::{ServiceProblem, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::{ServiceCluster, is_ready};

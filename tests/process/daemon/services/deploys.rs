@@ -7,7 +7,7 @@
 
 use std::fs::{self, File};
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 
 use super::ServiceCluster;
 use crate::support::command::{Outcome, Running};

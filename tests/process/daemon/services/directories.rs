@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use quorate_config::wire::services::ServiceState;
+use quorate_wire::services::ServiceState;
 use rustix::process::Signal;
 
 use super::ServiceCluster;

@@ -12,7 +12,7 @@
 
 use std::fs;
 
-use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_wire::services::{ServiceReport, ServiceState};
 use rustix::process::Signal;
 
 use super::{ONE, ServiceCluster};

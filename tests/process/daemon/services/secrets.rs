@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quorate_config::wire::services::ServiceReport;
+use quorate_wire::services::ServiceReport;
 use rustix::process::Signal;
 
 use super::{ONE, ServiceCluster};

@@ -3,7 +3,7 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use quorate_config::wire::control::LinkState;
+use quorate_wire::control::LinkState;
 use rustix::process::Signal;
 use serde_json::Value;
 use test_common::secrets::{SECRETS, is_quoted_in};

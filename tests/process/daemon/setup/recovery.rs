@@ -7,7 +7,7 @@
 
 use std::fs;
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, report};

@@ -17,11 +17,11 @@
 
 use std::fs::{self, File};
 
-use quorate_config::settings::cluster;
-use quorate_config::wire::attachment::with_named;
-use quorate_config::wire::record;
-use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
+use quorate_disk::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::durable::Durable;
+use quorate_settings::cluster;
+use quorate_wire::attachment::with_named;
+use quorate_wire::record;
 use rustix::io::Errno;
 
 use crate::support::cluster::{acting, report};

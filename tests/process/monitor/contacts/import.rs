@@ -3,8 +3,8 @@
 //! A rejected input makes the command exit with 65. Run the tests with `UPDATE_DOCUMENTS=1` to
 //! regenerate the files with the expected output.
 
-use quorate_config::settings::config_check;
 use quorate_monitor::settings::Probe;
+use quorate_settings::config_check;
 
 use super::{assert_has, document};
 use crate::support::command::make_executable;

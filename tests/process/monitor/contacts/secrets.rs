@@ -11,9 +11,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quorate_config::settings::cluster;
-use quorate_config::settings::keys::{Secrecy, files};
-use quorate_config::settings::masks::{in_words, masked, masked_service, restored};
+use quorate_settings::cluster;
+use quorate_settings::keys::{Secrecy, files};
+use quorate_settings::masks::{in_words, masked, masked_service, restored};
 
 use super::get;
 use super::{Sender, assert_has, document};

@@ -5,9 +5,9 @@ use std::cell::Cell;
 
 use quorate_alerting::message::{Notice, NoticeOutcome};
 use quorate_alerting::record::CheckState;
-use quorate_config::settings::cluster;
 use quorate_monitor::settings::escape::Syntax;
 use quorate_monitor::settings::text_template::TextTemplate;
+use quorate_settings::cluster;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, document, down, many, message, up, warning};

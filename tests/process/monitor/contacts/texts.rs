@@ -2,9 +2,9 @@
 
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::record::{Incident, NoticeKind, Subject};
-use quorate_config::assessment::Impact;
-use quorate_config::settings::cluster;
+use quorate_assessment::Impact;
 use quorate_monitor::contact::SendPurpose;
+use quorate_settings::cluster;
 
 use super::{Sender, about, assert_has, document, down, many, message, up};
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};

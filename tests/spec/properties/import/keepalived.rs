@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quorate_config::settings::{cluster, service};
 use quorate_import::keepalived::shell::{Callee, ShellVariables};
+use quorate_settings::{cluster, service};
 
 use super::super::Target;
 use super::{cluster_with, import, paragraphs};

@@ -5,7 +5,6 @@
 
 use quorate_cli::terminal::console::Console;
 use quorate_cli::terminal::style::Style;
-use quorate_config::settings;
 
 use super::assert_speakable;
 
@@ -14,7 +13,7 @@ pub(super) mod monitors;
 
 /// Returns the output of the import, or `None` if `bytes` are rejected.
 fn import(bytes: &[u8]) -> Option<String> {
-    let text = settings::text(bytes, "").ok()?;
+    let text = quorate_settings::text(bytes, "").ok()?;
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut console = Console { out: &mut out, err: &mut err, style: Style::PLAIN, outlet: None };

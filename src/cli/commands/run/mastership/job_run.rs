@@ -11,13 +11,13 @@
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::jobs::{JobStep, JobVerdict};
-use quorate_config::wire::json::milliseconds;
 use quorate_protocol::jobs::RunEnd;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::RunOutput;
 use quorate_system::failure::Exit;
+use quorate_wire::control::{Request, Response};
+use quorate_wire::jobs::{JobStep, JobVerdict};
+use quorate_wire::json::milliseconds;
 
 use super::{CommandEnd, MasterRun};
 use crate::client::Client;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use quorate_config::wire::control::StatusReport;
+use quorate_wire::control::StatusReport;
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::time_scale::{PATIENCE, now};

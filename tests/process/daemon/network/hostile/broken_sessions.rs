@@ -16,11 +16,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use quorate_config::wire::codec::encode;
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::{Fetch, Heartbeat, Message, Offer};
 use quorate_protocol::types::{ClusterId, Position, Term};
+use quorate_wire::codec::encode;
+use quorate_wire::frame::Class;
+use quorate_wire::hello::Hello;
 
 use super::baseline::{Baseline, log, wait_for_line};
 use super::correct_replies::Actor;

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use quorate_config::settings::cluster::parse_agreed;
-use quorate_config::wire::hello::Hello;
-use quorate_config::wire::record;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::message::{
     AppendAck, Heartbeat, HeartbeatAck, Message, PeerState, VoteReply, VoteRequest, VoterDecision,
 };
 use quorate_protocol::types::{NodeId, Term};
+use quorate_settings::cluster::parse_agreed;
 use quorate_system::clock;
+use quorate_wire::hello::Hello;
+use quorate_wire::record;
 
 /// The in-memory state of a simulated voter. It starts from a real node's state file and never
 /// writes to disk.

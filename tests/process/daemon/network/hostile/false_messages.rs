@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::frame::Class;
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::{
     Append, HeartbeatAck, Message, Offer, Release, VoteRefusal, VoteRequest, VoterDecision,
 };
 use quorate_protocol::types::{Nonce, Position, Term};
+use quorate_wire::codec::hash_of;
+use quorate_wire::frame::Class;
 
 use super::baseline::{Baseline, log, wait_for_line};
 use super::correct_replies::parse_config;

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use quorate_config::wire::codec::hash_of;
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::{Append, Heartbeat, Message};
 use quorate_protocol::types::{Position, Term};
+use quorate_wire::codec::hash_of;
+use quorate_wire::frame::Class;
+use quorate_wire::hello::Hello;
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -14,11 +14,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::Builder;
 
-use quorate_config::wire::codec::decode;
-use quorate_config::wire::frame::{Class, Frames};
 use quorate_node::network::tls::{self, Keys, PinnedKeys};
 use quorate_protocol::message::Message;
 use quorate_protocol::types::NodeId;
+use quorate_wire::codec::decode;
+use quorate_wire::frame::{Class, Frames};
 use rustls::{ClientConfig, ServerConfig, ServerConnection, StreamOwned};
 
 use super::correct_replies::{Actor, parse_config};
@@ -327,7 +327,7 @@ fn forward_messages(
         // `None` means that the frame is not complete yet.
         let Some(frame) = frame else { continue };
         if frame.class == Class::Hello {
-            let hello = quorate_config::wire::hello::Hello::decode(&frame.payload);
+            let hello = quorate_wire::hello::Hello::decode(&frame.payload);
             from = Some(hello.expect("the daemon says a sound hello").node);
             continue;
         }

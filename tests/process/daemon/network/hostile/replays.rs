@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::{Message, VoteRefusal, VoterDecision};
 use quorate_protocol::types::Term;
+use quorate_wire::hello::Hello;
 
 use super::baseline::{Baseline, fresh, wait_for_line};
 use super::peer::{Peer, honest};

@@ -10,10 +10,10 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::{Fetch, Message};
 use quorate_protocol::types::{ClusterId, Position};
+use quorate_wire::frame::Class;
+use quorate_wire::hello::Hello;
 use rustix::net::sockopt;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 

@@ -4,11 +4,11 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 
-use quorate_config::wire::codec::{carries_document, encode};
-use quorate_config::wire::frame::{Class, Frame, Frames, header};
-use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::Message;
 use quorate_protocol::types::NodeId;
+use quorate_wire::codec::{carries_document, encode};
+use quorate_wire::frame::{Class, Frame, Frames, header};
+use quorate_wire::hello::Hello;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};

@@ -12,11 +12,11 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-use quorate_config::wire::cluster_query::{self, ClusterAnswer, ClusterQuery, disk_named, named};
-use quorate_config::wire::frame::Class;
-use quorate_config::wire::proof::EXPORT_LABEL;
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::types::{Hash, Position, StorageId, Term};
+use quorate_wire::cluster_query::{self, ClusterAnswer, ClusterQuery, disk_named, named};
+use quorate_wire::frame::Class;
+use quorate_wire::proof::EXPORT_LABEL;
 
 use self::cases::{
     TargetInfo, first_flight, interrupted_handshakes, invalid_tls, send, wrong_keys,

@@ -1,0 +1,32 @@
+//! The steps and probes of the recipe for Redis and Valkey (redis.md), which `quorate redis` runs.
+//! Begin reading at `decide` in [`promotion`], a pure function that says which copy may be promoted.
+//!
+//! A primary overwrites its replicas, so a server with older data must not be promoted:
+//!
+//! 1. Every server starts as a replica of an address at which nothing listens. A replica without a
+//!    link to its primary refuses to be copied (NOMASTERLINK), so the other servers keep their data.
+//! 2. A server that has not had such a link since then is promoted only if no running server is, or
+//!    may be, ahead. If it is empty, all other servers have to answer. If it was not the last
+//!    primary, they get two minutes from its start, because that primary may have saved more.
+//! 3. Each promotion raises the epoch, which is stored in a key and so is part of every copy. It is
+//!    the high part of the position. `max_lag_on_failover` therefore excludes a copy of an earlier
+//!    epoch, even while the later copy is switched off.
+//! 4. The voters measure the lag from the position that the master has reported last. A server that
+//!    has restarted, and may not be promoted, therefore reports none, unless only the newest copy
+//!    could profit from a lower one.
+//! 5. Before a replica has lacked a write for a minute, the primary adds more than the lag limit to
+//!    its stream. That replica is then outdated, however small the write was.
+//!
+//! Nodes may still run the shell script of 1.0.0, so the key, the mark file and the positions must
+//! keep their formats. The C files that the comments cite are those of Redis.
+
+pub mod recipe;
+mod promotion;
+pub mod dataset;
+mod absence;
+pub mod client;
+pub mod settings;
+pub mod server_config;
+
+#[cfg(test)]
+mod tests;
