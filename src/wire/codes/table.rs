@@ -920,7 +920,7 @@ codes! {
              its run are killed at the same time, the daemon has to find what the program started, \
              and may miss a process.",
             "Start it as root, or in a systemd unit with Delegate=yes; --contain=require refuses \
-             to start without one. See hooks.md.";
+             to start without one. See stopping.md.";
         SettingIgnored = "setting-ignored":
             "cluster.yaml has a `priority` or a `failback` that has no effect with its `policy`.",
             "Remove the setting, or choose the policy that uses it: quorate edit.";

@@ -1,5 +1,5 @@
-//! Tests the command from hooks.md that runs a program in a PID namespace, both as root and as an
-//! ordinary user.
+//! Tests the command from stopping.md that runs a program in a PID namespace, both as root and as
+//! an ordinary user.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -15,13 +15,13 @@ use crate::support::pages::page;
 use crate::support::run_cluster::RunCluster;
 use crate::support::skipping::skip;
 
-/// Calls `check` with a one-node cluster and the `unshare` wrapper from hooks.md, which goes in
+/// Calls `check` with a one-node cluster and the `unshare` wrapper from stopping.md, which goes in
 /// front of the program.
 ///
 /// This is done first as the user who runs the tests. If that user is root, it is repeated as
 /// `nobody`.
 fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
-    let text = page("contrib/doc/hooks.md").text;
+    let text = page("contrib/doc/stopping.md").text;
     let line = text.lines().find_map(|line| line.strip_prefix("quorate run -- unshare "));
     let recipe = line.and_then(|line| line.strip_suffix(" CMD")).expect("the page has the command");
 

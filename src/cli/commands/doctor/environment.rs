@@ -236,9 +236,9 @@ fn uncontained(report: &FactsReport) -> Option<Finding> {
     let message = format!("without a control group: {}", report.uncontained.join(", "));
     let advice = with_paths(if Init::running() == Some(Init::Systemd) {
         "start it as root, in a unit with Delegate=yes, or with systemd-run --user --scope -p \
-         Delegate=yes: hooks.md"
+         Delegate=yes: stopping.md"
     } else {
-        "start it as root, with cgroup v2 mounted: hooks.md"
+        "start it as root, with cgroup v2 mounted: stopping.md"
     });
     Some(Finding::new(Weight::Notice, Code::NoControlGroup, message, advice))
 }

@@ -411,7 +411,7 @@ impl<'a> MasterRun<'a> {
         if std::mem::take(&mut self.may_warn) {
             let advice = with_paths(
                 "if all processes of `quorate run` are killed, the daemon has to search for those \
-                 of CMD; see hooks.md",
+                 of CMD; see stopping.md",
             );
             print(Level::Warn, &format!("CMD has no control group ({why}): {advice}"));
         }
