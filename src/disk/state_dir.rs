@@ -238,7 +238,7 @@ impl StateDir {
     }
 
     fn assert_locked(&self) {
-        assert!(self.lock.is_some(), "only the holder of the lock writes");
+        assert!(self.lock.is_some(), "only the owner of the lock writes");
     }
 
     fn sync(&self) -> Result<(), Failure> {

@@ -199,7 +199,7 @@ impl PeerRequests {
     /// 1. This node, if it holds the lease.
     /// 2. An active master that has confirmed, within the last two heartbeat intervals, that this
     ///    node's cluster.yaml is up to date.
-    /// 3. The holder of the lease, as far as this node knows.
+    /// 3. The lease owner, as far as this node knows.
     pub fn master(&self) -> Result<Name, String> {
         let now = clock::now();
         let snapshot = self.driver.snapshot();
@@ -214,7 +214,7 @@ impl PeerRequests {
             }
         }
 
-        let master = snapshot.lease_holder.clone();
+        let master = snapshot.lease_owner.clone();
         Ok(master.ok_or(NO_MASTER)?.as_str().into())
     }
 

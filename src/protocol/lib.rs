@@ -46,7 +46,7 @@
 //! | `roles` | follower, candidate and master; the lease, replication, edits and handovers | [`roles::follower`] |
 //! | `identity` | founding, forced recovery, and duplicate clusters or processes | [`recovery`] |
 //! | `node` | the state machine that combines the roles | [`node::Node::step`] |
-//! | `mastership` | the order in which programs stop, cleanup after former masters, fencing and jobs | [`lease_holders`] |
+//! | `mastership` | the order in which programs stop, cleanup after former masters, fencing and jobs | [`tenants`] |
 //! | `runner` | the decisions of the service runner | [`runner::machine`] |
 //!
 //! Other crates refer to a public module without its folder, as in `quorate_protocol::types`. The
@@ -68,7 +68,7 @@ pub use data::{
     quorum, status, text, time, timing, types, undo,
 };
 pub use identity::{duplicate_detector, founding, meeting, recovery};
-pub use mastership::{fence_target, holders, jobs, lease_holders, takeover};
+pub use mastership::{fence_target, holders, jobs, takeover, tenants};
 pub use state::lease;
 pub use state::selection::placement;
 

@@ -13,7 +13,7 @@
 //! | `each …` | runs several commands in sequence |
 //! | `unit-step NAME EVENT` | starts or checks a unit of a service |
 //! | `unit …` | implements the `service` hook, and stops a unit of a service |
-//! | `vip …`, `vip-holder …` | implement the `vip` hook |
+//! | `vip …`, `vip-holder …` | implement the `vip` hook, and the renewer of its addresses |
 
 use std::ffi::OsString;
 use std::io::{self, Write};

@@ -2,8 +2,8 @@
 //! service file.
 //!
 //! If the hook runs under quorate's lease, the `master` event starts a background process, the
-//! *holder*. The holder adds the addresses with a short lifetime and keeps renewing them, as the
-//! service runner does. It removes them when it receives SIGTERM. If the holder is killed, the
+//! *renewer*. The renewer adds the addresses with a short lifetime and keeps renewing them, as the
+//! service runner does. It removes them when it receives SIGTERM. If the renewer is killed, the
 //! addresses expire and the kernel removes them.
 //!
 //! Without a lease, for example under keepalived, the addresses are added permanently.
@@ -39,12 +39,12 @@ use crate::{files, reserved};
 
 /// The file that lists the addresses if the hook's arguments name none.
 const DEFAULT_FILE: &str = "/etc/quorate/vip.conf";
-/// The process name of the holder, the background process that maintains the addresses.
-const HOLDER: &std::ffi::CStr = c"quorate-vip";
+/// The process name of the renewer, the background process that maintains the addresses.
+const RENEWER: &std::ffi::CStr = c"quorate-vip";
 /// The service name under which the addresses are registered in `Addresses`.
 const NAME: &str = "vip";
-/// How long a holder process may take to remove its addresses after SIGTERM.
-const HOLDER_ENDS_WITHIN: Duration = Duration::from_millis(100);
+/// How long a renewer process may take to remove its addresses after SIGTERM.
+const RENEWER_ENDS_WITHIN: Duration = Duration::from_millis(100);
 /// After the last announcement of permanent addresses is due, the hook waits this much longer
 /// before it exits, so that the announcement is sure to be sent.
 const ANNOUNCEMENT_SLACK: Duration = Duration::from_millis(100);
@@ -58,7 +58,7 @@ struct Options {
     /// then keeps running for `N - 1` seconds to repeat that. The option is ignored if a background
     /// process maintains the addresses.
     announcements: u32,
-    /// Whether the addresses expire unless a background process (the holder) renews them. The
+    /// Whether the addresses expire unless a background process (the renewer) renews them. The
     /// option `lifetime off` sets this to false.
     has_lifetime: bool,
 }
@@ -75,7 +75,7 @@ pub(super) fn hook(argv: &[&str]) -> Result<(), HookFailure> {
         "check" if is_run_by_quorate(rest) => verify(&options, &addresses),
         "check" => describe(&options, &addresses),
         "master" => acquire(&options, &mut addresses).inspect_err(|_| roll_back(&options)),
-        _ => release(&options, &mut addresses, holders_to_end()),
+        _ => release(&options, &mut addresses, renewers_to_end()),
     };
     outcome.map_err(HookFailure::Failed)
 }
@@ -88,21 +88,20 @@ fn is_run_by_quorate(event_argv: &[&str]) -> bool {
         || event_argv.get(1) == Some(&"master")
 }
 
-/// Decides which *holders* to terminate when the hook is asked to remove addresses. A holder is a
-/// background process that keeps renewing addresses.
+/// Decides which renewers to terminate when the hook is asked to remove addresses.
 ///
-/// If the environment says that this node is not master, no address may stay, so all holders are
-/// terminated. Otherwise a script is presumably removing individual addresses, so only the holders
+/// If the environment says that this node is not master, no address may stay, so all renewers are
+/// terminated. Otherwise a script is presumably removing individual addresses, so only the renewers
 /// of those addresses are terminated.
-fn holders_to_end() -> Holders {
+fn renewers_to_end() -> Renewers {
     let may_be_master = std::env::var_os(environment::ROLE).is_none_or(|it| it == "master");
-    if may_be_master { Holders::OfThese } else { Holders::All }
+    if may_be_master { Renewers::OfThese } else { Renewers::All }
 }
 
 /// Removes the addresses after a failed `acquire`. Errors are ignored, so that the original error
 /// is the one that is reported.
 fn roll_back(options: &Options) {
-    drop(open().and_then(|mut addresses| release(options, &mut addresses, Holders::OfThese)));
+    drop(open().and_then(|mut addresses| release(options, &mut addresses, Renewers::OfThese)));
 }
 
 impl Options {
@@ -251,16 +250,20 @@ fn describe(options: &Options, addresses: &Addresses) -> Result<(), String> {
     options.addresses.iter().try_for_each(|address| check_interface(address, addresses))
 }
 
-/// Adds the addresses, either permanently or through a holder process that keeps running after the
+/// Adds the addresses, either permanently or through a renewer process that keeps running after the
 /// hook has exited.
 fn acquire(options: &Options, addresses: &mut Addresses) -> Result<(), String> {
     options.addresses.iter().try_for_each(|address| check_interface(address, addresses))?;
 
-    // Start from a clean state, because an earlier run may have left a holder or an address.
-    release(options, addresses, Holders::OfThese)?;
+    // Start from a clean state, because an earlier run may have left a renewer or an address.
+    release(options, addresses, Renewers::OfThese)?;
 
     let has_lease = std::env::var_os(environment::LEASE_MS).is_some_and(|it| !it.is_empty());
-    if has_lease && options.has_lifetime { start_holder(options) } else { add_permanently(options) }
+    if has_lease && options.has_lifetime {
+        start_renewer(options)
+    } else {
+        add_permanently(options)
+    }
 }
 
 /// Adds the addresses without a lifetime, and announces them from this process.
@@ -275,34 +278,34 @@ fn add_permanently(options: &Options) -> Result<(), String> {
     hold_addresses(&service, Some(end), || Ok(()))
 }
 
-/// Starts a holder process, and waits until it has added the addresses.
-#[expect(clippy::disallowed_methods, reason = "the holder is started here only")]
-fn start_holder(options: &Options) -> Result<(), String> {
+/// Starts a renewer process, and waits until it has added the addresses.
+#[expect(clippy::disallowed_methods, reason = "the renewer is started here only")]
+fn start_renewer(options: &Options) -> Result<(), String> {
     let argv = options
         .addresses
         .iter()
         .map(|it| format!("{} dev {}", in_cidr_notation(it), interface(it)));
-    let mut holder = Command::new(helper::PROGRAM);
-    holder
+    let mut renewer = Command::new(helper::PROGRAM);
+    renewer
         .arg0("quorate")
         .args([helper::NAME, "vip-holder"])
         .args(argv)
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
-    let output = holder
+    let output = renewer
         .spawn()
-        .map_err(|error| format!("cannot start the holder of the addresses: {error}"))?
+        .map_err(|error| format!("cannot start the renewer of the addresses: {error}"))?
         .stdout;
 
-    // The holder prints an empty line on success, and an error message otherwise.
+    // The renewer prints an empty line on success, and an error message otherwise.
     match output.and_then(|output| BufReader::new(output).lines().next()?.ok()) {
         Some(line) if line.is_empty() => Ok(()),
         Some(why) => Err(why),
-        None => Err("the holder of the addresses has ended".into()),
+        None => Err("the renewer of the addresses has ended".into()),
     }
 }
 
-/// The main function of the holder, the background process that maintains the addresses. It prints
+/// The main function of the renewer, the background process that maintains the addresses. It prints
 /// one line: an empty line once the addresses are added, or an error message.
 pub(super) fn hold(argv: &[&str]) -> Result<(), HookFailure> {
     let addresses = argv
@@ -314,9 +317,9 @@ pub(super) fn hold(argv: &[&str]) -> Result<(), HookFailure> {
     let ready = || writeln!(io::stdout()).map_err(|error| format!("the hook has ended: {error}"));
 
     // A later run of the hook finds this process by its name.
-    let outcome = match rustix::thread::set_name(HOLDER) {
+    let outcome = match rustix::thread::set_name(RENEWER) {
         Ok(()) => hold_addresses(&Service::of_addresses(addresses), None, ready),
-        Err(error) => Err(format!("cannot name the holder: {error}")),
+        Err(error) => Err(format!("cannot name the renewer: {error}")),
     };
     if let Err(why) = outcome {
         // The write fails if the hook, which reads this output, has already exited.
@@ -391,21 +394,21 @@ fn await_work(
     if has_signal { Err("ended by a signal".to_owned()) } else { Ok(()) }
 }
 
-/// Selects which of this node's holder processes `release` terminates.
+/// Selects which of this node's renewer processes `release` terminates.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Holders {
-    /// Only the holder processes that maintain an address named in the hook's options.
+enum Renewers {
+    /// Only the renewer processes that maintain an address named in the hook's options.
     OfThese,
     /// All processes that hold addresses for this node, even if their addresses have been removed
     /// from the configuration.
     All,
 }
 
-/// Terminates the selected holder processes, and then removes any addresses that are still
+/// Terminates the selected renewer processes, and then removes any addresses that are still
 /// assigned.
-fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Result<(), String> {
+fn release(options: &Options, addresses: &mut Addresses, which: Renewers) -> Result<(), String> {
     let is_selected = |held: &ServiceAddress| {
-        which == Holders::All || options.addresses.iter().any(|it| it.is_same(held))
+        which == Renewers::All || options.addresses.iter().any(|it| it.is_same(held))
     };
 
     // Save the routes that the kernel would delete together with the addresses.
@@ -416,9 +419,9 @@ fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Resu
     // Terminate the background processes that maintain the selected addresses. Such a process may
     // also maintain addresses that `options` does not list. Those have to be removed too.
     let mut to_remove = options.addresses.clone();
-    let mut has_killed_holder = false;
-    for (holder, held) in holders().into_iter().filter(|(_, held)| held.iter().any(is_selected)) {
-        has_killed_holder |= end_holder(&holder)? == HolderEnd::Killed;
+    let mut has_killed_renewer = false;
+    for (renewer, held) in renewers().into_iter().filter(|(_, held)| held.iter().any(is_selected)) {
+        has_killed_renewer |= end_renewer(&renewer)? == RenewerEnd::Killed;
         to_remove.extend(held);
     }
 
@@ -428,7 +431,7 @@ fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Resu
     // restoring the machine's routes. `unassign` restores them, so in that case also call it for
     // the addresses that are already gone (`assigned_before`).
     addresses.read_events();
-    let mut remaining = if has_killed_holder { assigned_before } else { Vec::new() };
+    let mut remaining = if has_killed_renewer { assigned_before } else { Vec::new() };
     remaining.extend(to_remove.iter().flat_map(|address| present(address, addresses)));
     reset_connections(&remaining);
     remaining.iter().try_for_each(|address| {
@@ -447,33 +450,33 @@ fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Resu
     Ok(())
 }
 
-/// How a holder process has ended.
+/// How a renewer process has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum HolderEnd {
-    /// The holder exited within `HOLDER_ENDS_WITHIN`.
+enum RenewerEnd {
+    /// The renewer exited within `RENEWER_ENDS_WITHIN`.
     Exited,
-    /// The holder process did not exit in time after SIGTERM, and was killed.
+    /// The renewer process did not exit in time after SIGTERM, and was killed.
     Killed,
 }
 
-/// Sends SIGTERM to `holder`, so that it removes its own addresses, and then SIGKILL.
-fn end_holder(holder: &PidFd) -> Result<HolderEnd, String> {
+/// Sends SIGTERM to `renewer`, so that it removes its own addresses, and then SIGKILL.
+fn end_renewer(renewer: &PidFd) -> Result<RenewerEnd, String> {
     let signal =
-        |signal| holder.signal(signal).map_err(|error| format!("cannot end {holder}: {error}"));
+        |signal| renewer.signal(signal).map_err(|error| format!("cannot end {renewer}: {error}"));
 
     signal(Signal::TERM)?;
-    let deadline = Deadline::after(HOLDER_ENDS_WITHIN);
-    while !holder.is_dead() && !deadline.has_passed() {
+    let deadline = Deadline::after(RENEWER_ENDS_WITHIN);
+    while !renewer.is_dead() && !deadline.has_passed() {
         clock::pause(Duration::from_micros(500));
     }
 
-    let end = if holder.is_dead() { HolderEnd::Exited } else { HolderEnd::Killed };
+    let end = if renewer.is_dead() { RenewerEnd::Exited } else { RenewerEnd::Killed };
     signal(Signal::KILL)?;
     Ok(end)
 }
 
-/// Returns this node's holder processes in the current network namespace, each with its addresses.
-fn holders() -> Vec<(PidFd, Vec<ServiceAddress>)> {
+/// Returns this node's renewer processes in the current network namespace, each with its addresses.
+fn renewers() -> Vec<(PidFd, Vec<ServiceAddress>)> {
     let namespace = fs::read_link("/proc/self/ns/net").ok();
     // Several nodes can share a machine. The path of the control socket identifies this node.
     let socket_variable = format!(
@@ -489,24 +492,24 @@ fn holders() -> Vec<(PidFd, Vec<ServiceAddress>)> {
         // Check the process name first. Reading the other /proc files can block if a process is
         // stuck in the kernel.
         let name = fs::read(path.join("comm")).ok()?;
-        if name.trim_ascii_end() != HOLDER.to_bytes() {
+        if name.trim_ascii_end() != RENEWER.to_bytes() {
             return None;
         }
 
         // Skip a process that has exited in the meantime, or that belongs to another user.
         let Ok(Some(process)) = Process::read(pid) else { return None };
-        let holder = PidFd::of(&process).ok()?;
-        if holder.user != geteuid().as_raw() {
+        let renewer = PidFd::of(&process).ok()?;
+        if renewer.user != geteuid().as_raw() {
             return None;
         }
 
         let text = |file| fs::read_to_string(path.join(file)).ok();
         let is_ours = text("environ")?.split('\0').any(|it| it == socket_variable)
             && fs::read_link(path.join("ns/net")).ok() == namespace;
-        // Read the holder's addresses from its command line. Arguments that do not parse as an
+        // Read the renewer's addresses from its command line. Arguments that do not parse as an
         // address are skipped.
         let addresses = text("cmdline")?.split('\0').filter_map(|word| word.parse().ok()).collect();
-        is_ours.then_some((holder, addresses))
+        is_ours.then_some((renewer, addresses))
     });
     found.collect()
 }

@@ -95,7 +95,7 @@ impl Announcer {
     /// Probes each address in `wanted`, and returns the Ethernet address of a neighbour that uses
     /// it, if any. The probes do not change the neighbours' caches. This takes almost a second,
     /// unless all the addresses are in use.
-    pub fn holders(&mut self, wanted: &[(&Interface, IpAddr)]) -> io::Result<Vec<Option<[u8; 6]>>> {
+    pub fn owners(&mut self, wanted: &[(&Interface, IpAddr)]) -> io::Result<Vec<Option<[u8; 6]>>> {
         let sockets = [packet_socket(Some(eth::ARP))?, packet_socket(Some(eth::IPV6))?];
         let mut found = vec![None; wanted.len()];
 

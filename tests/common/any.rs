@@ -302,7 +302,7 @@ impl<'a> Any<'a> {
             3 => VoteRefusal::PositionBehind { mine: self.position() },
             4 => VoteRefusal::PositionConflict { at: self.position() },
             5 => VoteRefusal::Promised { to: self.name(), remaining: self.span() },
-            6 => VoteRefusal::LeaseHolder { remaining: self.span() },
+            6 => VoteRefusal::LeaseOwner { remaining: self.span() },
             7 => VoteRefusal::StillStopping,
             8 => VoteRefusal::QuietPeriod { remaining: self.span() },
             9 => VoteRefusal::StorageFailed,
@@ -324,7 +324,7 @@ impl<'a> Any<'a> {
 
     fn vote_request(&mut self) -> VoteRequest {
         let released =
-            Released { holder: self.name(), term: Term(self.number()), is_undone: self.is_so() };
+            Released { master: self.name(), term: Term(self.number()), is_undone: self.is_so() };
         VoteRequest {
             term: Term(self.number()),
             position: self.position(),

@@ -156,7 +156,7 @@ fn vote_refusals() -> Vec<VoteRefusal> {
         VoteRefusal::DataBehind { .. } => VoteRefusal::DataBehind { mine: 7 },
         VoteRefusal::PositionConflict { .. } => VoteRefusal::PositionConflict { at: POSITION },
         VoteRefusal::Promised { .. } => VoteRefusal::Promised { to: to.clone(), remaining: SPAN },
-        VoteRefusal::LeaseHolder { .. } => VoteRefusal::LeaseHolder { remaining: SPAN },
+        VoteRefusal::LeaseOwner { .. } => VoteRefusal::LeaseOwner { remaining: SPAN },
         VoteRefusal::StillStopping => VoteRefusal::StillStopping,
         VoteRefusal::QuietPeriod { .. } => VoteRefusal::QuietPeriod { remaining: SPAN },
         VoteRefusal::StorageFailed => VoteRefusal::StorageFailed,

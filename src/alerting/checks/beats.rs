@@ -118,7 +118,7 @@ impl Beats {
         // seen no earlier master, the start of that gap is unknown, and the gap counts as long.
         let (from, until) = roster.vacancy(self.took_over.local);
         let is_long_gap = from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
-        self.follows_vacancy = roster.has_lease_holder() && is_long_gap;
+        self.follows_vacancy = roster.has_lease_owner() && is_long_gap;
         self.knows_bounds = !roster.unsupported.beat_bounds;
     }
 

@@ -45,7 +45,7 @@ pub(crate) fn began(roster: &Roster) -> Option<WallTime> {
     // The total number of voters is `roster.voters.len() + 1`, because that list omits this node.
     let is_majority = downtimes.len() * 2 > roster.voters.len() + 1;
     let were_off_together = downtimes.iter().all(|it| began <= it.until);
-    if !is_majority || !were_off_together || roster.has_previous_holder() {
+    if !is_majority || !were_off_together || roster.has_previous_owner() {
         return None;
     }
 

@@ -5,8 +5,8 @@
 //!
 //! Three similar terms differ:
 //!
-//! - The *lease holder* evaluates checks and sends alerts, even if it may not run services.
-//! - `master` may be `None` although there is a lease holder, if that node cannot run services.
+//! - The *lease owner* evaluates checks and sends alerts, even if it may not run services.
+//! - `master` may be `None` although there is a lease owner, if that node cannot run services.
 //! - `holders` are former masters that may still hold resources. They have no lease.
 
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct ClusterSample {
     pub master: Option<Name>,
     /// The node that holds the master lease. It evaluates checks and sends alerts even while it is
     /// not allowed to run services.
-    pub lease_holder: Option<Name>,
+    pub lease_owner: Option<Name>,
     /// If this node is the master, the data that it is known to have lacked at its start.
     pub loss: Option<KnownLoss>,
     pub unsupported: UnsupportedFeatures,
@@ -120,7 +120,7 @@ impl KnownVoter {
 /// A period in which one node held the master lease.
 #[derive(Clone, Debug)]
 struct Tenure {
-    lease_holder: Name,
+    lease_owner: Name,
     from: LocalTime,
     until: LocalTime,
 }
@@ -152,7 +152,7 @@ pub struct Roster {
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
     pub(crate) small: Vec<Name>,
-    /// How long there has been no lease holder, counting only the time in which this process was
+    /// How long there has been no lease owner, counting only the time in which this process was
     /// running.
     pub(crate) vacant_for: Duration,
     pub(crate) services: Vec<TrackedService>,
@@ -190,17 +190,16 @@ impl Roster {
         self.holders = sample.holders;
         self.small = sample.small;
 
-        // If the lease holder has changed, end the previous holder's period. Then start or extend
-        // the period of the current holder.
-        let ended =
-            self.current.take_if(|it| Some(&it.lease_holder) != sample.lease_holder.as_ref());
+        // If the lease owner has changed, end the previous owner's period. Then start or extend the
+        // period of the current owner.
+        let ended = self.current.take_if(|it| Some(&it.lease_owner) != sample.lease_owner.as_ref());
         if let Some(ended) = ended
             && ended.is_long_enough()
         {
             self.previous = Some(ended);
         }
-        if let Some(lease_holder) = sample.lease_holder {
-            let tenure = self.current.get_or_insert(Tenure { lease_holder, from: now, until: now });
+        if let Some(lease_owner) = sample.lease_owner {
+            let tenure = self.current.get_or_insert(Tenure { lease_owner, from: now, until: now });
             tenure.until = now;
         }
 
@@ -263,7 +262,7 @@ impl Roster {
     /// mode prevents a failover.
     pub(crate) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
         self.master.is_none()
-            && self.previous.as_ref().is_some_and(|it| it.lease_holder == voter.name)
+            && self.previous.as_ref().is_some_and(|it| it.lease_owner == voter.name)
             && self.services.iter().any(|it| it.sample.condition == ServiceCondition::Maintained)
     }
 
@@ -304,22 +303,22 @@ impl Roster {
     }
 
     /// Returns whether any node currently holds the lease, even if it has only just acquired it.
-    pub fn has_lease_holder(&self) -> bool {
+    pub fn has_lease_owner(&self) -> bool {
         self.current.is_some()
     }
 
-    /// Returns when the current holder acquired the lease, or `None` until it has held the lease
-    /// for `TENURE_MIN`.
+    /// Returns when the current owner acquired the lease, or `None` until it has held the lease for
+    /// `TENURE_MIN`.
     pub(crate) fn lease_held_since(&self) -> Option<LocalTime> {
         self.current.as_ref().filter(|it| it.is_long_enough()).map(|it| it.from)
     }
 
-    /// Returns whether this process has seen a lease holder before the current one.
-    pub(crate) fn has_previous_holder(&self) -> bool {
+    /// Returns whether this process has seen a lease owner before the current one.
+    pub(crate) fn has_previous_owner(&self) -> bool {
         self.previous.is_some()
     }
 
-    /// Returns the last time at which this process knew of a lease holder. A tenure that is shorter
+    /// Returns the last time at which this process knew of a lease owner. A tenure that is shorter
     /// than `TENURE_MIN` does not count.
     pub(crate) fn lease_last_held(&self) -> Option<LocalTime> {
         match &self.current {
@@ -330,11 +329,11 @@ impl Roster {
 
     /// Returns the start and the end of the period without a master that preceded this node's
     /// takeover at `took_over`. The start is `None` if this process has seen no previous lease
-    /// holder.
+    /// owner.
     pub(crate) fn vacancy(&self, took_over: LocalTime) -> (Option<LocalTime>, LocalTime) {
-        match self.current.as_ref().filter(|it| it.lease_holder == self.node) {
+        match self.current.as_ref().filter(|it| it.lease_owner == self.node) {
             Some(own) => (self.previous.as_ref().map(|it| it.until), own.from),
-            // No sample has shown this node as the lease holder yet.
+            // No sample has shown this node as the lease owner yet.
             None => (self.lease_last_held(), took_over),
         }
     }

@@ -310,7 +310,7 @@ pub(crate) fn renew_reason(incident: &mut Incident, name: &Name, roster: &Roster
 
 /// Sets the reason and the advice of `incident`, which is about an outage of `service`.
 fn describe(incident: &mut Incident, service: &ServiceSample, reason: &str, roster: &Roster) {
-    // Only the lease holder runs this code, so `roster.master` normally names this node. If it is
+    // Only the lease owner runs this code, so `roster.master` normally names this node. If it is
     // `None` outside a handover, a local problem keeps this node from running services. Include
     // that problem in the alert.
     let is_handing_over = matches!(service.cause, OutageCause::SlowHandover { .. });

@@ -30,7 +30,7 @@
 //!
 //! | test | meaning | effect |
 //! |---|---|---|
-//! | `has_lease_holder` | a node holds the lease now | the alert is neither due nor sent |
+//! | `has_lease_owner` | a node holds the lease now | the alert is neither due nor sent |
 //! | `lease_held_since` | the current tenure is established | the alert ends |
 //! | `lease_last_held` | when this daemon last saw an established tenure | dates the loss |
 //!
@@ -81,7 +81,8 @@ pub struct QuorumAlert {
     /// The contacts that may have received the alert, although no delivery was confirmed.
     pub uncertain: BTreeSet<Name>,
     /// The voters that hold a copy of the alert.
-    pub holders: BTreeSet<Name>,
+    #[serde(rename = "holders")]
+    pub stored_by: BTreeSet<Name>,
 }
 
 /// The state of the lost-quorum alert that a node persists across restarts.
@@ -175,7 +176,7 @@ impl Vacancy {
             && keeps(MonitorRule::Boot);
         let had_time_for_election = roster.vacant_for >= delays.election;
 
-        !roster.has_lease_holder()
+        !roster.has_lease_owner()
             && had_time_for_election
             && self.length >= delays.alert
             && !is_booting
@@ -313,7 +314,7 @@ impl QuorumWatch {
         let alert = QuorumAlert {
             incident,
             uncertain: BTreeSet::new(),
-            holders: BTreeSet::from([roster.node.clone()]),
+            stored_by: BTreeSet::from([roster.node.clone()]),
         };
         self.replace(alert, Some(now.local));
     }
@@ -362,7 +363,7 @@ impl QuorumWatch {
             return;
         };
 
-        let is_apart = alert.holders.iter().any(|holder| roster.is_silent(holder));
+        let is_apart = alert.stored_by.iter().any(|voter| roster.is_silent(voter));
         if !is_apart || !keeps(MonitorRule::SideChanges) {
             self.apart_since = None;
             return;
@@ -407,7 +408,7 @@ impl QuorumWatch {
             self.end(now.wall, now.wall);
         }
 
-        theirs.holders.insert(roster.node.clone());
+        theirs.stored_by.insert(roster.node.clone());
         match &mut self.memory.open {
             // Both voters have the same alert. Merge their lists of the contacts that have received
             // it, and of the voters that hold it.
@@ -415,7 +416,7 @@ impl QuorumWatch {
                 for recipient in theirs.incident.recipients.iter().filter(|it| it.told.is_some()) {
                     own.mark_delivered(&recipient.contact, recipient.at);
                 }
-                own.holders.append(&mut theirs.holders);
+                own.stored_by.append(&mut theirs.stored_by);
             }
             Some(own) if own.prevails_over(&theirs) => {}
             Some(_) | None => self.replace(theirs, None),
@@ -471,7 +472,7 @@ impl QuorumAlert {
         let Subject::Quorum(opener) = &other.subject else { return false };
         self.may_have_arrived()
             && self.incident.number < other.number
-            && self.holders.contains(opener)
+            && self.stored_by.contains(opener)
     }
 
     /// Returns whether a voter should keep this alert when a peer offers the `other` alert. The

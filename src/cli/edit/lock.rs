@@ -37,7 +37,7 @@ impl EditLock {
         let folder = socket.path.parent().unwrap_or(Path::new("."));
 
         // The revision of cluster.yaml at the previous timeout. If it has not changed by the next
-        // timeout, the holder of the lock is making no progress.
+        // timeout, the owner of the lock is making no progress.
         let mut revision = None;
         loop {
             if let Some(lock) = Self::take_within(folder, timeout) {

@@ -219,7 +219,7 @@ impl MonitorLoop<'_> {
             driver.report_event(event);
         }
 
-        if let Some(master) = &driver.snapshot().lease_holder {
+        if let Some(master) = &driver.snapshot().lease_owner {
             sending::start_assigned_attempts(
                 self.monitor,
                 master,

@@ -377,7 +377,7 @@ impl Prober {
     /// (M31).
     pub(super) fn reprobe_after_cut(&mut self) {
         let snapshot = self.monitor.driver.snapshot();
-        let Some(master) = &snapshot.lease_holder else { return };
+        let Some(master) = &snapshot.lease_owner else { return };
         let Some(returned) = self.monitor.reports().reporting_since(master.as_str()) else {
             return;
         };

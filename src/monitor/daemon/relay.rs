@@ -45,10 +45,10 @@ pub(super) fn run(monitor: &Arc<Monitor>, stopped: &Receiver<()>) {
             // from a peer, drop that copy once the node's own state is at least as new.
             let own = monitor.committed().document.position;
             lock(&monitor.relayed).take_if(|copy| copy.state.position <= own);
-        } else if snapshot.lease_holder.is_some() || snapshot.summary.has_quorum {
+        } else if snapshot.lease_owner.is_some() || snapshot.summary.has_quorum {
             // This node gets no confirmations from a master, but its peers may. Fetch the incident
             // record from one of them.
-            let master = snapshot.lease_holder.as_ref().map(|master| master.as_str());
+            let master = snapshot.lease_owner.as_ref().map(|master| master.as_str());
             if let Some(copy) = fetch_from_any_voter(monitor, master) {
                 adopt(monitor, copy);
             }

@@ -146,7 +146,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
 
     let master = status.master.as_ref().map(|master| &master.id);
     let snapshot = driver.snapshot();
-    let lease_holder = master.or(snapshot.lease_holder.as_ref());
+    let lease_owner = master.or(snapshot.lease_owner.as_ref());
     let level = driver.lowest_known_level();
 
     // Find the former masters that may not have released their resources yet, such as a service's
@@ -168,7 +168,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         small: small_nodes(driver),
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
-        lease_holder: lease_holder.map(name),
+        lease_owner: lease_owner.map(name),
         loss: status.loss,
         unsupported: UnsupportedFeatures {
             cluster_incidents: level < FeatureLevel::RECORDS,

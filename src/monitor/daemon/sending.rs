@@ -285,7 +285,7 @@ impl Monitor {
         // Send only if this node is in the master's `term`, and knows that `master` holds the
         // lease. The second condition is waived if this node reaches the master only through a
         // peer, because it may then not know who holds the lease.
-        let follows_master = self.driver.snapshot().lease_holder.as_ref() == Some(master)
+        let follows_master = self.driver.snapshot().lease_owner.as_ref() == Some(master)
             || self.relaying_peer().is_some();
         if !follows_master || committed.position.term != term {
             return Err(format!("{} does not follow {master}", self.node));

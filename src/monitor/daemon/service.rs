@@ -303,9 +303,9 @@ impl Monitor {
         // `received` came with the heartbeat of a node that claims to be master. Accept it only if
         // that claim is certain: the sender is already running the services (`is_acting`), or is
         // known to hold the lease.
-        let holder = self.driver.snapshot().lease_holder.clone();
+        let owner = self.driver.snapshot().lease_owner.clone();
         let received = self.driver.last_confirmation()?;
-        if !received.is_acting && holder.as_ref() != Some(&received.master) {
+        if !received.is_acting && owner.as_ref() != Some(&received.master) {
             return None;
         }
 

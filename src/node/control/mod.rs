@@ -60,7 +60,7 @@ use crate::control::operators::RemoteCaller;
 use crate::control::own_findings::Examination;
 use crate::control::socket::ControlSocket;
 use crate::core::driver::Driver;
-use crate::core::lease_holders::HOLDERS_MAX;
+use crate::core::tenants::TENANTS_MAX;
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::membership::key_rotation::KeyRotation;
@@ -280,7 +280,7 @@ impl Control {
                     drop(slot);
                     return match BackupSession::of(&self.driver) {
                         Some(mut backing) => backing.serve(stream),
-                        None => send(stream, &too_many_holders()),
+                        None => send(stream, &too_many_tenants()),
                     };
                 }
                 Ok(Request::Service { request: ServiceRequest::Attach }) => {
@@ -511,7 +511,7 @@ impl Control {
     /// Serves a client whose program may run only while this node is master, such as `quorate run`.
     ///
     /// Such a client stays connected for a long time. So its `slot` is released at once for other
-    /// clients, and `HOLDERS_MAX` limits the number of these clients instead.
+    /// clients, and `TENANTS_MAX` limits the number of these clients instead.
     ///
     /// `gathers` is true if the client is a child subreaper (`PR_SET_CHILD_SUBREAPER`). Orphaned
     /// processes of the program then become children of the client, where the daemon can still find
@@ -525,7 +525,7 @@ impl Control {
         drop(slot);
         match MasterSession::of(&self.driver, self.fitness.survivors(), stream, gathers) {
             Some(mut holding) => holding.serve(stream),
-            None => send(stream, &too_many_holders()),
+            None => send(stream, &too_many_tenants()),
         }
     }
 }
@@ -554,9 +554,9 @@ fn taken_or_refused(outcome: Result<(), String>) -> Response {
     }
 }
 
-/// Returns the response for a program whose session would exceed `HOLDERS_MAX`.
-fn too_many_holders() -> Response {
-    busy(&format!("{HOLDERS_MAX} programs already hold or await mastership on this node"))
+/// Returns the response for a program whose session would exceed `TENANTS_MAX`.
+fn too_many_tenants() -> Response {
+    busy(&format!("{TENANTS_MAX} programs already hold or await mastership on this node"))
 }
 
 /// Returns an error response that tells the client to try again later.

@@ -28,7 +28,7 @@ use quorate_wire::words::Word;
 
 use self::failover::failover_blockers;
 use crate::core::driver::View;
-use crate::core::lease_holders::StopTime;
+use crate::core::tenants::StopTime;
 use crate::documents::position_report;
 use crate::health::fitness::FitnessReport;
 use crate::network::ConnectionStatus;

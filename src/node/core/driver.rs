@@ -17,7 +17,7 @@
 //! |---|---|
 //! | [`election_loop`] | delivers a tick at each deadline, and lists the threads that share the mutex |
 //! | `activity` | starts and stops acting as master, which means running services, programs, jobs and hooks |
-//! | `programs` | registers the *lease holders*, the local processes that act under this node's lease |
+//! | `programs` | registers the *tenants*, the local processes that act under this node's lease |
 //! | `cleanup` | tracks whether hooks and services have cleaned up |
 //! | `holder_record` | maintains the *record of holders*, the replicated list of nodes that may still have a master's resources |
 //! | `requests`, `attachments` | submit client requests, edits of cluster.yaml, and replicated records |
@@ -59,9 +59,9 @@ use crate::core::acting_window::ActingWindow;
 use crate::core::clock_watch::ClockWatch;
 use crate::core::counters::Counters;
 use crate::core::hook_results::HookResults;
-use crate::core::lease_holders::{LeaseHolders, Mailboxes};
 use crate::core::snapshot::{Snapshot, SnapshotCell};
 use crate::core::stall_detector::LoopProgress;
+use crate::core::tenants::{Mailboxes, Tenants};
 use crate::events::acting_log::ActingLog;
 use crate::events::log_levels::LogLevels;
 use crate::events::{DaemonEvent, EventRing};
@@ -176,7 +176,7 @@ impl Driver {
         if let Some(stopped) = self.advance_stop(&mut core) {
             self.step_and_apply(&mut core, stopped);
         }
-        for update in core.lease_holders.take_inputs() {
+        for update in core.tenants.take_inputs() {
             self.step_and_apply(&mut core, update);
         }
         core.announce_stop_waits();
@@ -271,7 +271,7 @@ impl Driver {
 
         // Set the timer to the state machine's next deadline, or to the next deadline for stopping
         // the programs if that is earlier.
-        let wakes = [wake, core.lease_holders.next()].into_iter().flatten();
+        let wakes = [wake, core.tenants.next()].into_iter().flatten();
         self.set_election_timer(core, wakes.map(|wake| timer::expiry_for(now, wake)).min());
         stopped
     }
@@ -315,7 +315,7 @@ impl Driver {
 /// The election state machine, and all state that must change under the same lock.
 ///
 /// Three groups of fields remember what was last passed on, so that a change can be detected. The
-/// current values are in `node` and `lease_holders`.
+/// current values are in `node` and `tenants`.
 ///
 /// | fields | last passed to | written by |
 /// |---|---|---|
@@ -341,7 +341,7 @@ struct Core {
     started_boot_ns: u64,
     /// The programs that run under this node's lease, and the conditions that must be met before
     /// they may start.
-    lease_holders: LeaseHolders,
+    tenants: Tenants,
     /// The mailboxes through which the programs that run under the lease are told of changes to it.
     mailboxes: Mailboxes,
     /// How long a planned stop would wait for the running jobs and programs, as last announced by

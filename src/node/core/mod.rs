@@ -7,7 +7,7 @@ pub(crate) mod counters;
 pub(crate) mod hook_results;
 pub(crate) mod document_queue;
 pub mod driver;
-pub(crate) mod lease_holders;
+pub(crate) mod tenants;
 pub mod objections;
 pub mod snapshot;
 pub(crate) mod stall_detector;

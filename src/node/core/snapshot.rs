@@ -53,7 +53,7 @@ pub struct Snapshot {
     /// The node's role in cluster.yaml, as opposed to its current role in the election.
     pub place: ConfiguredRole,
     /// The node that holds the lease, even if it is not acting as master.
-    pub lease_holder: Option<NodeId>,
+    pub lease_owner: Option<NodeId>,
 }
 
 impl Snapshot {
@@ -62,7 +62,7 @@ impl Snapshot {
         Self {
             summary: node.summary(now),
             place: ConfiguredRole::of(node),
-            lease_holder: node.lease_holder(now),
+            lease_owner: node.lease_owner(now),
         }
     }
 }

@@ -15,7 +15,7 @@ use quorate_settings::node::NodeSettings;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::thread::lock;
 
-use crate::core::lease_holders::Mailbox;
+use crate::core::tenants::Mailbox;
 use crate::hooks::scheduler::HookPolicy;
 
 /// The current hook settings, and the mailbox of the thread that runs the hooks.

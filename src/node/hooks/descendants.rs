@@ -10,7 +10,7 @@ use quorate_system::clock;
 use quorate_system::pidfd::PidFd;
 use quorate_system::procfs::Process;
 
-use crate::core::lease_holders::HolderId;
+use crate::core::tenants::TenantId;
 use crate::workload::reaper::TrackedRun;
 use crate::workload::survivors::Survivors;
 
@@ -18,14 +18,14 @@ use crate::workload::survivors::Survivors;
 pub(super) struct Descendants {
     survivors: Arc<Survivors>,
     /// The id under which the hooks' processes are recorded.
-    holder: HolderId,
+    tenant: TenantId,
     /// The supervisor's process tree, and the term in which its processes were started.
     tracked: Option<(TrackedRun, Term)>,
 }
 
 impl Descendants {
-    pub(super) fn new(survivors: Arc<Survivors>, holder: HolderId) -> Self {
-        Self { survivors, holder, tracked: None }
+    pub(super) fn new(survivors: Arc<Survivors>, tenant: TenantId) -> Self {
+        Self { survivors, tenant, tracked: None }
     }
 
     /// Starts tracking the descendants of the supervisor `pid`, which is about to run the `master`
@@ -50,7 +50,7 @@ impl Descendants {
         let (run, term) = self.tracked.as_mut()?;
         let has_scanned = run.observe(self.survivors.processes(), clock::now());
         if has_scanned {
-            self.survivors.record().put(self.holder, Some(run.record(*term)));
+            self.survivors.record().put(self.tenant, Some(run.record(*term)));
         }
         run.next_poll()
     }
@@ -58,6 +58,6 @@ impl Descendants {
     /// Stops tracking and clears the record. Call this when all tracked processes are dead.
     pub(super) fn forget(&mut self) {
         self.tracked = None;
-        self.survivors.record().put(self.holder, None);
+        self.survivors.record().put(self.tenant, None);
     }
 }

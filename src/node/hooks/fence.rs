@@ -35,7 +35,7 @@ use quorate_wire::control::EventReport;
 use quorate_wire::history::EventLog;
 
 use crate::core::driver::{Driver, RecordUpdateError};
-use crate::core::lease_holders::ActivationGate;
+use crate::core::tenants::ActivationGate;
 use crate::events::{DaemonEvent, EventStream};
 use crate::hooks::config::HookConfig;
 use crate::hooks::context::HookRole;

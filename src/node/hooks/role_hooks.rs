@@ -64,8 +64,8 @@ use quorate_system::poll::{Deadline, Interest, wait_for_waker, wait_with_waker};
 use quorate_wire::codes::Code;
 
 use crate::core::driver::{Driver, Notice};
-use crate::core::lease_holders::{HolderId, LeaseSpan, LeaseUpdate, StopTime};
 use crate::core::objections::{ObjectionSource, Objections};
+use crate::core::tenants::{LeaseSpan, LeaseUpdate, StopTime, TenantId};
 use crate::events::DaemonEvent;
 use crate::hooks::applied_state::{self, AppliedState};
 use crate::hooks::config::{HookConfig, lock_file, policy};
@@ -142,7 +142,7 @@ pub(crate) struct RoleHooks {
     driver: Arc<Driver>,
     /// The id under which the driver tracks the hooks as one of the programs that run under the
     /// master's lease.
-    holder: HolderId,
+    tenant: TenantId,
     hook_config: Arc<HookConfig>,
     objections: Arc<Objections>,
     /// Whether a reload has just added the hooks. If so, the node stays fit to be master although
@@ -225,7 +225,7 @@ impl RoleHooks {
         // Register for lease updates. If the daemon is just starting, also mark the node as unfit
         // to be master until the hooks have cleaned up. Skip that if a reload has added the hooks
         // (`is_late`), because the node may already be master.
-        let Some(holder) = driver.register_program(hook_config.mailbox()) else { return Ok(None) };
+        let Some(tenant) = driver.register_program(hook_config.mailbox()) else { return Ok(None) };
         if !is_late {
             objections.raise(ObjectionSource::Hooks, "the hook supervisor has not started yet");
         }
@@ -237,12 +237,12 @@ impl RoleHooks {
 
         Ok(Some(Self {
             driver,
-            holder,
+            tenant,
             objections,
             lock: lock_file(&state_dir),
             state_file,
             last_fence_confirm,
-            descendants: Descendants::new(survivors, holder),
+            descendants: Descendants::new(survivors, tenant),
             scheduler: HookScheduler::new(policy, seq, last_term),
             hook_config,
             invocation_builder: InvocationBuilder::new(&socket, prev_role),
@@ -346,7 +346,7 @@ impl RoleHooks {
 
         // Tell the driver how long a cleanup may take, and whether the cleanup has to succeed.
         let cleanup_time = policy.has_backup.then(|| policy.undo_time(hooks.timeout));
-        self.driver.set_stop_time(self.holder, cleanup_time.map(StopTime::Hooks));
+        self.driver.set_stop_time(self.tenant, cleanup_time.map(StopTime::Hooks));
         self.driver.set_hooks_need_cleanup(policy.requires_backup_success());
 
         self.collect_fence_confirmation(now);
@@ -504,7 +504,7 @@ impl RoleHooks {
     fn confirm_end_of_term(&mut self, term: Term) {
         self.span = None;
         self.checked_backup = None;
-        self.driver.report_processes_dead(self.holder, term);
+        self.driver.report_processes_dead(self.tenant, term);
         self.descendants.forget();
     }
 

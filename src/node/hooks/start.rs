@@ -17,7 +17,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
 
 use crate::core::driver::Driver;
-use crate::core::lease_holders::Mailbox;
+use crate::core::tenants::Mailbox;
 use crate::hooks::config::{HookConfig, lock_file};
 use crate::hooks::event_hook::EventHook;
 use crate::hooks::fence::Fence;

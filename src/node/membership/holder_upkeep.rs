@@ -17,7 +17,7 @@ use quorate_system::clock;
 use quorate_system::logger::repeated;
 
 use crate::core::driver::{Driver, Notice, RecordUpdateError};
-use crate::core::lease_holders::ActivationGate;
+use crate::core::tenants::ActivationGate;
 
 /// The polling interval while a former master is listed as possibly holding resources. Polling is
 /// needed because no event reports that a former master has cleaned up.

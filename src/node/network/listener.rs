@@ -67,7 +67,7 @@ pub(crate) fn run(shared: &Arc<NetworkState>, mut sockets: ListenSockets) {
         }
 
         while let Some(refused) = shared.unknown_keys.take_due() {
-            if shared.trust.holder(&refused.pin).is_none() {
+            if shared.trust.owner(&refused.pin).is_none() {
                 log_refusal(shared, refused.source, &refused.why);
             }
         }
@@ -445,10 +445,8 @@ fn accept_session(
     certificate: &CertificateDer<'_>,
     Call { source, arrival, deadline }: Call,
 ) -> Result<(Session, Arc<InboundSession>), String> {
-    let (peer, pin) = shared
-        .trust
-        .holder_of(certificate)
-        .map_err(|error| SessionError::Tls(error).to_string())?;
+    let (peer, pin) =
+        shared.trust.owner_of(certificate).map_err(|error| SessionError::Tls(error).to_string())?;
 
     // Look up the highest number of disk writes that the peer has reported so far. The peer's first
     // message (its hello) is later compared with this number: if it reports fewer, the peer's disk

@@ -120,7 +120,7 @@ pub(super) fn receive(
     deadline: Deadline,
     slot: Slot,
 ) -> Result<(), SessionError> {
-    let (peer, _) = shared.trust.holder_of(certificate).map_err(SessionError::Tls)?;
+    let (peer, _) = shared.trust.owner_of(certificate).map_err(SessionError::Tls)?;
     let instance = session.receive_bytes(deadline)?;
     drop(slot);
 

@@ -52,17 +52,17 @@ impl PinnedKeys {
 
     /// Returns the node that the key `pin` belongs to. If several nodes have that key, the last one
     /// wins.
-    pub fn holder(&self, pin: &Pin) -> Option<NodeId> {
+    pub fn owner(&self, pin: &Pin) -> Option<NodeId> {
         let pins = self.0.read().unwrap_or_else(PoisonError::into_inner);
         // Compare against every pin, each in constant time, so that the timing reveals nothing
         // about the list. The loop therefore does not stop at a match.
-        let mut last_holder = None;
-        for (trusted, holder) in pins.iter() {
+        let mut last_owner = None;
+        for (trusted, owner) in pins.iter() {
             if constant_time_eq(trusted, pin) {
-                last_holder = Some(holder.clone());
+                last_owner = Some(owner.clone());
             }
         }
-        last_holder
+        last_owner
     }
 
     /// Returns the node that the key in `certificate` belongs to, and the pin of that key.
@@ -70,14 +70,13 @@ impl PinnedKeys {
     /// # Errors
     /// Fails if the certificate cannot be parsed, or if its key is unknown. In the second case the
     /// error contains the pin.
-    pub(crate) fn holder_of(
+    pub(crate) fn owner_of(
         &self,
         certificate: &CertificateDer<'_>,
     ) -> Result<(NodeId, Pin), Error> {
         let pin = pin_of(certificate)?;
-        let holder =
-            self.holder(&pin).ok_or_else(|| wrong_key_error(pin, ExpectedKey::AnyMember))?;
-        Ok((holder, pin))
+        let owner = self.owner(&pin).ok_or_else(|| wrong_key_error(pin, ExpectedKey::AnyMember))?;
+        Ok((owner, pin))
     }
 }
 
@@ -320,8 +319,8 @@ impl PinVerifier {
     fn verify_key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let pin = pin_of(certificate)?;
         let is_expected = match &self.wanted {
-            ExpectedKey::Node(wanted) => self.trust.holder(&pin).as_ref() == Some(wanted),
-            ExpectedKey::AnyMember => self.trust.holder(&pin).is_some(),
+            ExpectedKey::Node(wanted) => self.trust.owner(&pin).as_ref() == Some(wanted),
+            ExpectedKey::AnyMember => self.trust.owner(&pin).is_some(),
             ExpectedKey::OfToken(seeds) => seeds.iter().any(|seed| seed.is(&pin)),
             ExpectedKey::OfKeyFile(pins) => pins.contains(&pin),
             ExpectedKey::Any => true,

@@ -25,7 +25,7 @@ use quorate_wire::control_frame::{self, ControlFrameError};
 use quorate_wire::run_session::{GrantReport, SpanReport};
 
 use crate::core::driver::Driver;
-use crate::core::lease_holders::HolderId;
+use crate::core::tenants::TenantId;
 use crate::workload::connection::{FrameTimeout, send};
 
 /// The interval at which this node's role is checked.
@@ -43,7 +43,7 @@ const GRACE_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct BackupSession {
     driver: Arc<Driver>,
-    id: HolderId,
+    id: TenantId,
     /// The term and name of the master under which the program is allowed to run.
     granted_under: Option<(Term, String)>,
     /// The term for which a `Stop` was sent, until the program reports that it has exited.

@@ -21,8 +21,8 @@ use quorate_system::watchdog_device::WatchdogDevice;
 use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
-use crate::core::lease_holders::{ActivationGate, CoreState};
 use crate::core::objections::{ObjectionSource, Objections};
+use crate::core::tenants::{ActivationGate, CoreState};
 use crate::events::DaemonEvent;
 use crate::workload::watchdog_policy::{TIMEOUT_UNKNOWN, WatchdogAction, WatchdogPolicy};
 

@@ -359,7 +359,7 @@ impl JobUpkeep {
         // Holding the lease is enough here, so that a master that has stopped acting still commits
         // results. `apply` has the stricter test for new starts. Even this trial call of `apply`
         // can mark entries as `Proposed`.
-        let is_master = driver.snapshot().lease_holder.as_ref() == Some(driver.name());
+        let is_master = driver.snapshot().lease_owner.as_ref() == Some(driver.name());
         if !is_master || local.apply(driver, record.clone()) == *record {
             return Duration::MAX;
         }

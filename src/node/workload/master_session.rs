@@ -40,9 +40,7 @@ use quorate_wire::jobs::JobStep;
 use quorate_wire::run_session::{GrantReport, KeptRun, ProgramHealth, SpanReport};
 
 use crate::core::driver::Driver;
-use crate::core::lease_holders::{
-    HolderId, KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime,
-};
+use crate::core::tenants::{KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime, TenantId};
 use crate::workload::connection::{FrameTimeout, send};
 use crate::workload::jobs::JobSession;
 use crate::workload::process_search;
@@ -56,14 +54,13 @@ use crate::workload::usual_programs::RestartedProgram;
 const UNSEEN: &str = "cannot see the processes of a `quorate run`: if its supervisors are killed, \
                       the rest can be found only by its control group";
 
-/// The session of one client. The client is registered as a holder of this node's lease until the
-/// session is dropped.
+/// The session of one client. The client is registered as a tenant until the session is dropped.
 #[derive(Debug)]
 pub(crate) struct MasterSession {
-    /// The driver of the election loop, with which the client is registered as a lease holder.
+    /// The driver of the election loop, with which the client is registered as a tenant.
     driver: Arc<Driver>,
     survivors: Arc<Survivors>,
-    id: HolderId,
+    id: TenantId,
     /// The client's pid and start time. They are saved to a file, so that the next daemon can find
     /// the client after a crash.
     client_id: ClientId,
@@ -152,7 +149,7 @@ enum ClientOrder {
 
 impl MasterSession {
     /// Starts serving a newly connected client. Returns `None` if the maximum number of lease
-    /// holders has been reached.
+    /// tenants has been reached.
     ///
     /// `gathers` is true if the client is a subreaper. Only then can the daemon track the client's
     /// descendants.

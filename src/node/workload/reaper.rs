@@ -43,7 +43,7 @@ use quorate_system::run_processes::RunProcesses;
 use quorate_system::{clock, kill};
 use rustix::process::Signal;
 
-use crate::core::lease_holders::KillDeadline;
+use crate::core::tenants::KillDeadline;
 use crate::workload::process_search::{self, Found, ProcessSearch, Selector};
 use crate::workload::run_record::RecordedRun;
 use crate::workload::survivors::SurvivorReport;

@@ -32,7 +32,7 @@ use rustix::io::Errno;
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use crate::core::lease_holders::HolderId;
+use crate::core::tenants::TenantId;
 
 /// The name of the file in the state directory.
 pub(crate) const FILE: &str = "processes.json";
@@ -118,7 +118,7 @@ pub(crate) struct RunRecord {
 #[derive(Default, Debug)]
 struct State {
     /// The processes of each client that is allowed to run its program.
-    runs: BTreeMap<HolderId, RecordedRun>,
+    runs: BTreeMap<TenantId, RecordedRun>,
     /// All connected clients, whether or not they are allowed to run their programs.
     clients: Vec<ClientId>,
     /// The last term in which this daemon was master. `set_term` sets it, and it is never cleared.
@@ -132,16 +132,16 @@ struct State {
 }
 
 impl RunRecord {
-    /// Sets the recorded run of `holder`. `None` means that none of its processes is alive.
-    pub(crate) fn put(&self, holder: HolderId, run: Option<RecordedRun>) {
+    /// Sets the recorded run of `tenant`. `None` means that none of its processes is alive.
+    pub(crate) fn put(&self, tenant: TenantId, run: Option<RecordedRun>) {
         let mut state = lock(&self.state);
-        if state.runs.get(&holder) == run.as_ref() {
+        if state.runs.get(&tenant) == run.as_ref() {
             return;
         }
 
         match run {
-            Some(run) => drop(state.runs.insert(holder, run)),
-            None => drop(state.runs.remove(&holder)),
+            Some(run) => drop(state.runs.insert(tenant, run)),
+            None => drop(state.runs.remove(&tenant)),
         }
         self.note_change(&mut state);
     }

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex};
 use quorate_system::procfs::SharedSnapshot;
 use quorate_system::thread::lock;
 
-use crate::core::lease_holders::HolderId;
 use crate::core::objections::{ObjectionSource, Objections};
+use crate::core::tenants::TenantId;
 use crate::workload::jobs::LocalJobs;
 use crate::workload::run_record::RunRecord;
 use crate::workload::usual_programs::ConnectedPrograms;
@@ -40,13 +40,13 @@ impl SurvivorReport {
 pub(crate) struct Survivors {
     objections: Arc<Objections>,
     /// A message for each client whose processes are still alive after their term has ended.
-    reports: Mutex<BTreeMap<HolderId, SurvivorReport>>,
+    reports: Mutex<BTreeMap<TenantId, SurvivorReport>>,
     processes: SharedSnapshot,
     record: RunRecord,
     programs: ConnectedPrograms,
     jobs: Arc<LocalJobs>,
     /// The programs that have no control group.
-    uncontained: Mutex<BTreeMap<HolderId, String>>,
+    uncontained: Mutex<BTreeMap<TenantId, String>>,
 }
 
 impl Survivors {
@@ -89,17 +89,17 @@ impl Survivors {
         &self.jobs
     }
 
-    /// Records whether the program of the client `holder` runs without a control group. If it does,
+    /// Records whether the program of the client `tenant` runs without a control group. If it does,
     /// `name` describes the program. `name` is `None` if the program has a control group, or has
     /// exited.
     ///
     /// Such a program deserves the operator's attention, but does not make the node unfit to be
     /// master.
-    pub(crate) fn set_uncontained(&self, holder: HolderId, name: Option<String>) {
+    pub(crate) fn set_uncontained(&self, tenant: TenantId, name: Option<String>) {
         let mut all = lock(&self.uncontained);
         match name {
-            Some(name) => drop(all.insert(holder, name)),
-            None => drop(all.remove(&holder)),
+            Some(name) => drop(all.insert(tenant, name)),
+            None => drop(all.remove(&tenant)),
         }
     }
 
@@ -117,14 +117,14 @@ impl Survivors {
         (!messages.is_empty()).then(|| messages.join("; "))
     }
 
-    /// Sets the report about the surviving processes of `holder`, or clears it with `None`. The
+    /// Sets the report about the surviving processes of `tenant`, or clears it with `None`. The
     /// node is unfit to be master while any such report exists.
-    pub(crate) fn report(&self, holder: HolderId, report: Option<SurvivorReport>) {
+    pub(crate) fn report(&self, tenant: TenantId, report: Option<SurvivorReport>) {
         let mut reports = lock(&self.reports);
         let had_any = !reports.is_empty();
         match report {
-            Some(report) => drop(reports.insert(holder, report)),
-            None => drop(reports.remove(&holder)),
+            Some(report) => drop(reports.insert(tenant, report)),
+            None => drop(reports.remove(&tenant)),
         }
 
         let all: Vec<&str> = reports.values().map(SurvivorReport::message).collect();

@@ -25,7 +25,7 @@ use quorate_wire::run_session::ProgramHealth;
 use serde::{Deserialize, Serialize};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError, View};
-use crate::core::lease_holders::HolderId;
+use crate::core::tenants::TenantId;
 use crate::events::DaemonEvent;
 use crate::workload::failing_programs::{FailureRecord, MasterPrograms};
 
@@ -80,7 +80,7 @@ pub(crate) struct ConnectedPrograms {
     /// The connected clients, each with its program if it uses `--restart`. The program is
     /// `None` for a job that runs once, for a client from a quorate release before 0.7, and for any
     /// client until its `Kept` message has arrived.
-    clients: Mutex<BTreeMap<HolderId, Option<RestartedProgram>>>,
+    clients: Mutex<BTreeMap<TenantId, Option<RestartedProgram>>>,
     change_sender: Sender<()>,
     changes: Receiver<()>,
 }
@@ -93,18 +93,18 @@ impl Default for ConnectedPrograms {
 }
 
 impl ConnectedPrograms {
-    /// Adds the client `holder`, or sets its program. Control characters are removed from the name.
-    pub(crate) fn set(&self, holder: HolderId, mut program: Option<RestartedProgram>) {
+    /// Adds the client `tenant`, or sets its program. Control characters are removed from the name.
+    pub(crate) fn set(&self, tenant: TenantId, mut program: Option<RestartedProgram>) {
         if let Some(RestartedProgram { name, .. }) = &mut program {
             *name = name.chars().filter(|it| !it.is_control()).take(NAME_CHARS_MAX).collect();
         }
-        lock(&self.clients).insert(holder, program);
+        lock(&self.clients).insert(tenant, program);
         // If the channel is full, a wake-up is already pending, and will cover this change too.
         self.change_sender.try_send(()).ok();
     }
 
-    pub(crate) fn remove(&self, holder: HolderId) {
-        lock(&self.clients).remove(&holder);
+    pub(crate) fn remove(&self, tenant: TenantId) {
+        lock(&self.clients).remove(&tenant);
         self.change_sender.try_send(()).ok();
     }
 

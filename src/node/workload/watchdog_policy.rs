@@ -28,8 +28,8 @@ use quorate_protocol::types::{Moment, Term};
 use quorate_system::watchdog_device::fires_within;
 use quorate_system::watchdog_device::fits;
 
-use crate::core::lease_holders::CoreState;
-use crate::core::lease_holders::MastershipPhase;
+use crate::core::tenants::CoreState;
+use crate::core::tenants::MastershipPhase;
 
 /// The longest time between two pings.
 pub(crate) const PERIOD_MAX: Duration = Duration::from_secs(1);

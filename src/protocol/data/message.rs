@@ -82,19 +82,19 @@ pub struct PeerState {
     /// step-down, for example.
     #[serde(rename = "electable")]
     pub is_electable: bool,
-    /// Whether a process that the sender ran as master is not yet confirmed dead. Earlier releases
-    /// do not send this field.
+    /// Whether a process that the sender ran as master is not yet confirmed dead. Older nodes do
+    /// not send this field.
     #[serde(default, rename = "stopping", skip_serializing_if = "encoding::is_false")]
     pub is_stopping: bool,
-    /// Whether the sender has cleaned up after its last mastership (R84). Releases before 0.7 do
-    /// not send this field.
+    /// Whether the sender has cleaned up after its last mastership (R84). Nodes before 0.7 do not
+    /// send this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<UndoReport>,
     /// Whether the sender's disk has failed, so that it can neither clean up nor become master
-    /// (R290). Releases up to 0.11 do not send this field.
+    /// (R290). Nodes up to 0.11 do not send this field.
     #[serde(default, rename = "defunct", skip_serializing_if = "encoding::is_false")]
     pub is_defunct: bool,
-    /// Whether the sender is healthy (R69). The first release of quorate does not send this field.
+    /// Whether the sender is healthy (R69). quorate 0.1 does not send this field.
     #[serde(rename = "healthy", default = "encoding::yes")]
     pub is_healthy: bool,
     /// How up to date the sender's application data is. A higher value means newer data.
@@ -112,7 +112,7 @@ pub struct PeerState {
     #[serde(with = "encoding::limited_names")]
     pub hears: Arc<[NodeId]>,
     /// The voters that have received a message from the sender within `dead_after` (R46). Only a
-    /// sender that does not vote sets this field. Earlier releases never set it.
+    /// sender that does not vote sets this field. Older nodes never set it.
     #[serde(default, with = "encoding::optional_names", skip_serializing_if = "Option::is_none")]
     pub heard_by: Option<Arc<[NodeId]>>,
     /// The sender's clock reading at the time of sending, which is used to measure round trips and
@@ -195,7 +195,7 @@ pub struct VoteRequest {
     pub term: Term,
     /// The term and version of the candidate's cluster.yaml (R8).
     pub position: Position,
-    /// The hash of the candidate's cluster.yaml. The first release does not send this field.
+    /// The hash of the candidate's cluster.yaml. quorate 0.1 does not send this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<Hash>,
     /// The disk that holds the candidate's own vote.
@@ -271,8 +271,8 @@ pub enum VoteRefusal {
     /// The candidate's data is too old (R72). It is more than `max_lag` behind this node's data, or
     /// its age is unknown.
     ///
-    /// Earlier releases of quorate cannot parse this variant. They rarely receive it, because it
-    /// goes only to candidates, and they do not become master if `max_lag` is set.
+    /// Older nodes cannot parse this variant. They rarely receive it, because it goes only to
+    /// candidates, and they do not become master if `max_lag` is set.
     DataBehind {
         /// How fresh this node's data is.
         mine: u64,
@@ -280,8 +280,8 @@ pub enum VoteRefusal {
     /// The candidate's data is too old (R98). It is more than `max_lag_on_failover` behind the last
     /// known data of the lost master, or its age is unknown.
     ///
-    /// Earlier releases of quorate cannot parse this variant. They never receive it, because they
-    /// do not run for election if `max_lag_on_failover` is set.
+    /// Older nodes cannot parse this variant. They never receive it, because they do not run for
+    /// election if `max_lag_on_failover` is set.
     BehindLastMaster {
         master: NodeId,
         /// The last known freshness of the lost master's data. A higher value is fresher.
@@ -299,7 +299,8 @@ pub enum VoteRefusal {
         remaining: Duration,
     },
     /// This node itself holds the lease.
-    LeaseHolder {
+    #[serde(rename = "lease-holder")]
+    LeaseOwner {
         /// The time until the lease expires.
         #[serde(rename = "remaining_ns", with = "encoding::nanoseconds")]
         remaining: Duration,
@@ -343,7 +344,7 @@ impl fmt::Display for VoteRefusal {
             Self::Promised { to, remaining } => {
                 write!(f, "promised to {to} for {} ms", remaining.as_millis())
             }
-            Self::LeaseHolder { remaining } => {
+            Self::LeaseOwner { remaining } => {
                 write!(f, "master here for {} ms", remaining.as_millis())
             }
             Self::StillStopping => f.write_str("still stopping what ran as master"),
@@ -427,7 +428,8 @@ impl Release {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Released {
     /// The former master.
-    pub holder: NodeId,
+    #[serde(rename = "holder")]
+    pub master: NodeId,
     /// The released term.
     pub term: Term,
     /// Whether the former master has cleaned up, copied from its `Release`. Versions of quorate
@@ -446,7 +448,7 @@ pub struct Handover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
     /// Whether the transfer is forced, so that the successor's data may be older than the master's.
-    /// `None` means that the sender runs an earlier release, which knows neither this field nor the
+    /// `None` means that the sender runs an older quorate, which knows neither this field nor the
     /// refusal `DataBehind`.
     #[serde(default, rename = "forced", skip_serializing_if = "Option::is_none")]
     pub is_forced: Option<bool>,
@@ -485,8 +487,8 @@ pub enum HandoverRefusal {
     /// down.
     HeldOff,
     /// The intended successor is on standby. This variant is sent to other nodes as `HeldOff`,
-    /// because the first release of quorate cannot parse it. The receiver can restore the real
-    /// reason, because its own cluster.yaml shows the standby.
+    /// because quorate 0.1 cannot parse it. The receiver can restore the real reason, because its
+    /// own cluster.yaml shows the standby.
     #[serde(rename = "held-off", skip_deserializing)]
     Standby,
     /// The target reports that it is unhealthy.
@@ -517,21 +519,21 @@ pub enum HandoverRefusal {
     /// node.
     Suspended,
     /// The handover was cancelled, because the master could not clean up and the intended successor
-    /// has no `fence` hook (R85). This variant is never sent to a release before 0.7.
+    /// has no `fence` hook (R85). This variant is never sent to a node before 0.7.
     NotUndone,
     /// The handover was cancelled, because the target had become unable to take over by the time
-    /// the master had stopped (R86). This variant is never sent to a release before 0.7.
+    /// the master had stopped (R86). This variant is never sent to a node before 0.7.
     SuccessorLost,
     /// The handover was cancelled, because the target's data was found to be behind after the
     /// master had stopped (R97). The fields are those of `DataBehind`. This variant is never sent
-    /// to a release before 0.7.
+    /// to a node before 0.7.
     FellBehind {
         master: u64,
         #[serde(default)]
         target: Option<u64>,
     },
     /// A former master has neither cleaned up nor been fenced (R95, R222). This variant is sent to
-    /// other nodes as `NotReady`, which every release knows.
+    /// other nodes as `NotReady`, which every node knows.
     #[serde(rename = "not-ready", skip_deserializing)]
     NoFence,
 }

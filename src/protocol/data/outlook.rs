@@ -166,7 +166,7 @@ pub struct UnhelpfulMoves {
 pub enum ExitRule {
     /// The voter may exit as soon as the master has received the announcement of its exit.
     Announce,
-    /// The voter must keep running until the master has released its term, because the master would
+    /// The voter must keep running until the master has given up its term, because the master would
     /// have no majority without it.
     Wait,
 }

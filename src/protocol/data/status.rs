@@ -107,13 +107,13 @@ pub struct PeerStatus {
     /// Whether the peer can vote at present.
     pub is_vote_ready: Option<bool>,
     /// Whether the peer has cleaned up after its last mastership. `None` if the peer is
-    /// unreachable, or runs a release before 0.7.
+    /// unreachable, or is older than quorate 0.7.
     pub undo: Option<UndoState>,
     /// The cleanup state in the peer's last report, even if the peer has become unreachable since.
     ///
-    /// The state is `Pending` while any process that the peer ran as master is alive. Releases
-    /// before 0.7 report no cleanup state, so such a peer counts as `Done` as soon as those
-    /// processes are dead.
+    /// The state is `Pending` while any process that the peer ran as master is alive. Nodes before
+    /// 0.7 report no cleanup state, so such a peer counts as `Done` as soon as those processes are
+    /// dead.
     pub last_undo: Option<UndoState>,
     /// Whether the peer reports that its disk has failed, so that it can neither clean up nor
     /// become master (R290).

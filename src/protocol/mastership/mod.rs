@@ -3,7 +3,7 @@
 //!
 //! These rules are not part of the election's state machine. The daemon calls them directly.
 
-pub mod lease_holders;
+pub mod tenants;
 pub mod holders;
 pub mod takeover;
 pub mod fence_target;

@@ -22,7 +22,7 @@ use crate::data::effects::Input;
 use crate::data::types::{Moment, NodeId, Term};
 use crate::data::undo::UndoState;
 use crate::mastership::holders::{CleanupNeed, HolderRecord, HolderReports, Target};
-use crate::mastership::lease_holders::{ActivationGate, LeaseHolders};
+use crate::mastership::tenants::{ActivationGate, Tenants};
 
 /// The backoff between the runs of a hook that keeps failing.
 pub const HOOK_RETRIES: Backoff = Backoff::from_secs(1, 60);
@@ -359,7 +359,7 @@ impl HolderNews {
         &mut self,
         me: &NodeId,
         record: &HolderRecord,
-        holders: &LeaseHolders,
+        holders: &Tenants,
         need: CleanupNeed,
     ) -> Vec<Input> {
         let mut news = Vec::new();

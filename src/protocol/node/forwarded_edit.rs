@@ -104,7 +104,7 @@ impl Node {
         // During the maintenance, the election winner does not announce itself as master. It still
         // sends heartbeats, so it is the node that this node has promised to support.
         let promise = self.state.running_promise(now)?;
-        Some((promise.holder.clone(), promise.term))
+        Some((promise.master.clone(), promise.term))
     }
 
     /// Handles an operator's edit that another node has forwarded.

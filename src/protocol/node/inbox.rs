@@ -238,7 +238,7 @@ impl Node {
             // While the vote request was waiting, another node may have become master, and this
             // node may have promised to support it. Send no reply in that case. The new master's
             // heartbeats will make the candidate give up.
-            if self.state.running_promise(now).is_none_or(|promise| promise.holder == from) {
+            if self.state.running_promise(now).is_none_or(|promise| promise.master == from) {
                 self.answer_vote(now, &from, &request);
             }
         }
@@ -311,10 +311,10 @@ impl Node {
     /// successor passes this statement on in its vote request. The statement is ignored unless its
     /// term is below the candidate's term, and at most this node's term.
     fn note_relayed_release(&mut self, now: Moment, request: &VoteRequest) {
-        let Some(Released { holder, term, is_undone }) = &request.release else { return };
-        if self.state.knows(holder) && *term < request.term && *term <= self.state.term() {
+        let Some(Released { master, term, is_undone }) = &request.release else { return };
+        if self.state.knows(master) && *term < request.term && *term <= self.state.term() {
             let released = ReleasedTerm { term: *term, is_undone: *is_undone };
-            self.state.record_release(holder, released, now);
+            self.state.record_release(master, released, now);
         }
     }
 
@@ -478,7 +478,7 @@ impl Node {
         self.state.forced_term = if release.is_forced { term.next() } else { None };
 
         // The vote requests relay the release to the voters. See `note_relayed_release`.
-        let relayed = Released { holder: from.clone(), term, is_undone: release.is_undone };
+        let relayed = Released { master: from.clone(), term, is_undone: release.is_undone };
         self.enter_role(Transition::Stand(Some(relayed)), now);
     }
 }

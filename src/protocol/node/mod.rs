@@ -457,7 +457,7 @@ impl Node {
 
     /// Returns the node that holds the lease. This is the master, or else an election winner that
     /// does not act, such as during a maintenance.
-    pub fn lease_holder(&self, now: Moment) -> Option<NodeId> {
+    pub fn lease_owner(&self, now: Moment) -> Option<NodeId> {
         if let Some(master) = &self.cluster_view.master {
             return Some(master.id.clone());
         }
@@ -474,10 +474,10 @@ impl Node {
         //   monitoring alive.
         let promise = self.state.running_promise(now)?;
         let last_master = self.durable().incumbent.as_ref();
-        let is_caretaker = last_master.is_some_and(|id| *id != promise.holder);
+        let is_caretaker = last_master.is_some_and(|id| *id != promise.master);
         let has_committed = promise.term == self.committed().position.term;
         if has_committed && (is_caretaker || self.state.is_suspended()) {
-            return Some(promise.holder.clone());
+            return Some(promise.master.clone());
         }
         None
     }
@@ -493,7 +493,7 @@ impl Node {
 
         // This node is not the master. The master is the node that it has promised to support, so
         // check whether that node last reported a planned stop.
-        let master = &state.running_promise(now)?.holder;
+        let master = &state.running_promise(now)?.master;
         let is_stopping = state.peers.get(master)?.presence.is_stopping;
         is_stopping.then_some(master)
     }

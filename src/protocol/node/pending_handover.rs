@@ -461,7 +461,7 @@ impl Node {
         } else {
             let asker = EditOrigin::Peer(from.clone(), request.nonce);
             let plan = Plan::asked(asker, request.to.clone(), StopReason::TransferAsked, now);
-            // A request without `is_forced` comes from an older release, which could not decode the
+            // A request without `is_forced` comes from an older node, which could not decode the
             // refusal `DataBehind`. Treat such a request as forced, so that this refusal is never
             // sent.
             let is_forced = request.is_forced != Some(false);

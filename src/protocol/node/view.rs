@@ -54,7 +54,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         },
         promise: state.running_promise(now).and_then(|promise| {
             let left = promise.remaining(now)?;
-            Some((promise.holder.clone(), left))
+            Some((promise.master.clone(), left))
         }),
         quiet_left: state.quiet_left(now),
         is_storage_failed: state.is_storage_failed(),

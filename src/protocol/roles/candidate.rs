@@ -108,7 +108,7 @@ impl Candidate {
 
         // Measure how long it took to detect the loss of the master, for the election report.
         let last_promise =
-            state.safety.promise.as_ref().filter(|promise| promise.holder != state.me);
+            state.safety.promise.as_ref().filter(|promise| promise.master != state.me);
         let detect = last_promise.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
         let nonce = state.nonce();
         let deadline = now.after(state.timing().round_limit());
@@ -399,7 +399,7 @@ impl Candidate {
         let ends = lasting.filter_map(|(refusal, answered)| match refusal {
             VoteRefusal::Promised { remaining, .. }
             | VoteRefusal::QuietPeriod { remaining }
-            | VoteRefusal::LeaseHolder { remaining } => Some(answered.after(*remaining)),
+            | VoteRefusal::LeaseOwner { remaining } => Some(answered.after(*remaining)),
             VoteRefusal::StaleTerm { .. }
             | VoteRefusal::TermJump { .. }
             | VoteRefusal::AlreadyVoted { .. }

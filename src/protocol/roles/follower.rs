@@ -173,7 +173,7 @@ impl Follower {
         let mut base = self.stand_delay.floor.latest(self.quorum_since.unwrap_or(now));
 
         if let Some(promise) = &state.safety.promise
-            && promise.holder != state.me
+            && promise.master != state.me
             && state.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(promise.until);

@@ -65,7 +65,7 @@ impl Beats {
         }
 
         self.last = Some(SentBeat { at: now, content, has_request });
-        let master = state.running_promise(now).map(|promise| promise.holder.clone());
+        let master = state.running_promise(now).map(|promise| promise.master.clone());
         for to in state.peer_names().iter().filter(|to| Some(*to) != master.as_ref()) {
             let echo = state.peers.echo_for(to, now);
             state.send(to, Message::Beat(PeerState { echo, ..presence.clone() }));

@@ -423,7 +423,7 @@ impl ClusterView {
                 // received that master's heartbeats (`was_direct`). The stored promise would not
                 // show this reliably, because a vote for the successor overwrites it.
                 let had_promised = self.was_direct
-                    || state.safety.promise.as_ref().is_some_and(|p| p.holder == old.id);
+                    || state.safety.promise.as_ref().is_some_and(|p| p.master == old.id);
                 if had_promised { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
             }
         }
@@ -488,7 +488,7 @@ fn best_evidence(state: &NodeState, now: Moment) -> Option<Evidence<'_>> {
     }
 
     if let Some(promise) = state.running_promise(now).filter(|promise| promise.is_acting) {
-        let Promise { holder: id, term, renewed, .. } = promise;
+        let Promise { master: id, term, renewed, .. } = promise;
         return Some(Evidence { id, term: *term, source: Source::Direct, seen: *renewed });
     }
 

@@ -84,7 +84,7 @@ impl NodeState {
             return None;
         }
 
-        let master = &self.running_promise(now)?.holder;
+        let master = &self.running_promise(now)?.master;
         let master_state = &self.peers.get(master)?.presence;
 
         // The master's reports echo the last clock reading that it received from this node. If that

@@ -14,14 +14,14 @@ use crate::data::membership::{Member, VOTERS_MAX};
 use crate::data::quorum;
 use crate::data::types::{Moment, NodeId, StorageId, Term};
 
-/// A voter's promise to vote for no node other than `holder`. It lasts until both of the voter's
+/// A voter's promise to vote for no node other than `master`. It lasts until both of the voter's
 /// two clocks have reached `until`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Promise {
     /// The master to which the promise was given. The promise stays valid even if that node steps
     /// down or enters a later term (R26).
-    pub holder: NodeId,
-    /// The term that the master (`holder`) was in when it last renewed the promise.
+    pub master: NodeId,
+    /// The term that `master` was in when it last renewed the promise.
     pub term: Term,
     /// When the promise expires.
     pub until: Moment,

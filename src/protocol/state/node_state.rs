@@ -291,7 +291,7 @@ impl NodeState {
     /// Returns this node's promise, if it was given to another node and has not expired.
     pub(crate) fn running_promise(&self, now: Moment) -> Option<&Promise> {
         let promise = self.safety.promise.as_ref()?;
-        let is_running = promise.holder != self.me && promise.remaining(now).is_some();
+        let is_running = promise.master != self.me && promise.remaining(now).is_some();
         is_running.then_some(promise)
     }
 

@@ -24,23 +24,23 @@ pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
 const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
 
 impl NodeState {
-    /// Returns whether `holder` has released (voluntarily given up) `term` or a later term (R38).
-    pub(crate) fn has_released(&self, holder: &NodeId, term: Term) -> bool {
-        self.safety.releases.get(holder).is_some_and(|released| term <= released.term)
+    /// Returns whether `master` has released (voluntarily given up) `term` or a later term (R38).
+    pub(crate) fn has_released(&self, master: &NodeId, term: Term) -> bool {
+        self.safety.releases.get(master).is_some_and(|released| term <= released.term)
             && self.keeps(Rule::FinalRelease)
     }
 
-    /// Records that `holder` has released a term. This ends the node's promise to `holder`, if the
+    /// Records that `master` has released a term. This ends the node's promise to `master`, if the
     /// promise was given for that term or an earlier one (R37).
-    pub(crate) fn note_release(&mut self, holder: &NodeId, released: ReleasedTerm) {
+    pub(crate) fn note_release(&mut self, master: &NodeId, released: ReleasedTerm) {
         let term = released.term;
-        let last = self.safety.releases.entry(holder.clone()).or_insert(released);
+        let last = self.safety.releases.entry(master.clone()).or_insert(released);
         if term > last.term {
             *last = released;
         }
 
         if let Some(promise) = &self.safety.promise
-            && promise.holder == *holder
+            && promise.master == *master
             && (promise.term <= term || !self.keeps(Rule::ReleaseOfOneTerm))
         {
             self.safety.promise = None;
@@ -80,7 +80,7 @@ impl NodeState {
         let until = now.after(length);
         let until = self.safety.promise.as_ref().map_or(until, |old| until.latest(old.until));
         self.safety.promise =
-            Some(Promise { holder: to.clone(), term, until, renewed: now, is_acting: false });
+            Some(Promise { master: to.clone(), term, until, renewed: now, is_acting: false });
     }
 
     /// Returns whether `voter`, which has reported the later `term`, may make this master step

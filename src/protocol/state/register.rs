@@ -40,33 +40,34 @@ pub(crate) struct CommitAcks {
     position: Position,
     hash: Hash,
     /// The nodes that have acknowledged the document.
-    holders: BTreeSet<NodeId>,
+    acknowledged_by: BTreeSet<NodeId>,
 }
 
 impl CommitAcks {
     /// Starts counting the acknowledgements of `document` in `term`.
     pub(crate) fn of(term: Term, document: &Document) -> Self {
         let Document { position, hash, .. } = *document;
-        Self { term, position, hash, holders: BTreeSet::new() }
+        Self { term, position, hash, acknowledged_by: BTreeSet::new() }
     }
 
-    /// Records an acknowledgement from `holder`. It is ignored unless its term, position and hash
-    /// all match.
-    pub(crate) fn count(&mut self, holder: &NodeId, term: Term, position: Position, hash: Hash) {
+    /// Records an acknowledgement from `node`. It is ignored unless its term, position and hash all
+    /// match.
+    pub(crate) fn count(&mut self, node: &NodeId, term: Term, position: Position, hash: Hash) {
         if (term, position, hash) == (self.term, self.position, self.hash) {
-            self.holders.insert(holder.clone());
+            self.acknowledged_by.insert(node.clone());
         }
     }
 
-    /// Returns whether `holder` has acknowledged the document.
-    pub(crate) fn has(&self, holder: &NodeId) -> bool {
-        self.holders.contains(holder)
+    /// Returns whether `node` has acknowledged the document.
+    pub(crate) fn has(&self, node: &NodeId) -> bool {
+        self.acknowledged_by.contains(node)
     }
 
     /// Returns whether the document is committed, which requires acknowledgements from a majority
     /// of the voters. `members` must be the member list of that same document (R18, R42).
     pub(crate) fn are_committed(&self, members: &Membership) -> bool {
-        let ack_count = members.voters().filter(|voter| self.holders.contains(&voter.id)).count();
+        let ack_count =
+            members.voters().filter(|voter| self.acknowledged_by.contains(&voter.id)).count();
         ack_count >= members.majority()
     }
 }

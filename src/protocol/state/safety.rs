@@ -13,7 +13,7 @@
 //! 4. **The master's processes are dead before its lease ends** ([`LeaseRenewal::acting_until`]).
 //!    Their supervisors enforce the last deadline that they got, even if the daemon hangs. A
 //!    supervisor may miss any later order, so every deadline that was issued must stay safe. It
-//!    does, because no promise is ever shortened ([`NodeState::promise`]). Until [`lease_holders`]
+//!    does, because no promise is ever shortened ([`NodeState::promise`]). Until [`tenants`]
 //!    reports the processes dead, the node gives no vote and no promise.
 //! 5. **Any two majorities share a node.** A successor thus needs the vote of the old master, or of
 //!    a voter that supports the old lease. Neither votes while the old processes can run. A node
@@ -63,7 +63,7 @@
 //! [`edit_check::check_issued_deadlines`]: crate::roles::edit_check::check_issued_deadlines
 //! [`NodeState::is_voter_with_disk`]: crate::state::node_state::NodeState::is_voter_with_disk
 //! [`Timing::lease_length`]: crate::data::timing::Timing::lease_length
-//! [`lease_holders`]: crate::mastership::lease_holders
+//! [`tenants`]: crate::mastership::tenants
 //! [`holders`]: crate::mastership::holders
 
 use alloc::collections::BTreeMap;
@@ -82,8 +82,8 @@ pub(crate) struct SafetyState {
     /// The term, the vote, the members and the length of the longest promise, and how much of this
     /// has reached the disk.
     pub(crate) disk_state: DiskState,
-    /// This node's last promise not to vote for any node other than the promise's holder. The
-    /// holder's release clears it, but its expiry does not.
+    /// This node's last promise not to vote for any node other than one master. That master's
+    /// release clears it, but its expiry does not.
     pub(crate) promise: Option<Promise>,
     /// Until when this node must neither vote nor run for election, because a promise or lease of
     /// the previous process may still be running (R12).

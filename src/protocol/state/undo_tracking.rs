@@ -66,11 +66,11 @@ impl NodeState {
         }
     }
 
-    /// Records that `holder` has released a term. Raises an alarm if it did so without cleaning up.
-    pub(crate) fn record_release(&mut self, holder: &NodeId, released: ReleasedTerm, now: Moment) {
-        if !released.is_undone && !self.has_released(holder, released.term) {
-            self.alarm(Alarm::NotUndone { node: holder.clone(), term: released.term }, now);
+    /// Records that `master` has released a term. Raises an alarm if it did so without cleaning up.
+    pub(crate) fn record_release(&mut self, master: &NodeId, released: ReleasedTerm, now: Moment) {
+        if !released.is_undone && !self.has_released(master, released.term) {
+            self.alarm(Alarm::NotUndone { node: master.clone(), term: released.term }, now);
         }
-        self.note_release(holder, released);
+        self.note_release(master, released);
     }
 }

@@ -126,18 +126,18 @@ impl VoteContext<'_> {
             return Err(VoteRefusal::QuietPeriod { remaining });
         }
         if let Some(remaining) = self.lease_left {
-            return Err(VoteRefusal::LeaseHolder { remaining });
+            return Err(VoteRefusal::LeaseOwner { remaining });
         }
         if self.is_stopping && self.keeps(Rule::VoteWhileStopping) {
             return Err(VoteRefusal::StillStopping);
         }
 
         if let Some(promise) = self.promise
-            && promise.holder != *candidate
+            && promise.master != *candidate
             && let Some(remaining) = promise.remaining(self.now)
             && self.keeps(Rule::PromiseBinds)
         {
-            return Err(VoteRefusal::Promised { to: promise.holder.clone(), remaining });
+            return Err(VoteRefusal::Promised { to: promise.master.clone(), remaining });
         }
         Ok(())
     }

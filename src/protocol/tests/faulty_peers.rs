@@ -187,7 +187,7 @@ fn a_forged_release_does_not_end_the_promise_to_the_master() {
         hash: None,
         storage: configs::storage(B),
         nonce: Nonce(7),
-        release: Some(Released { holder: configs::name(A), term: Term(u64::MAX), is_undone: true }),
+        release: Some(Released { master: configs::name(A), term: Term(u64::MAX), is_undone: true }),
         freshness: None,
         is_forced: false,
     };

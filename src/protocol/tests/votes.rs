@@ -40,11 +40,11 @@ fn vote_request() -> VoteRequest {
     }
 }
 
-/// Returns a promise, valid for one more second, to vote for no node other than `holder`.
-fn promise_to(holder: usize) -> Promise {
+/// Returns a promise, valid for one more second, to vote for no node other than `master`.
+fn promise_to(master: usize) -> Promise {
     let until = NOW.after(SECOND);
-    let holder = configs::name(holder);
-    Promise { holder, term: Term(5), until, renewed: NOW, is_acting: true }
+    let master = configs::name(master);
+    Promise { master, term: Term(5), until, renewed: NOW, is_acting: true }
 }
 
 /// Returns how a voter answers `request` if its stored state is `record` and it has made no
@@ -111,7 +111,7 @@ fn a_node_votes_for_only_one_candidate_in_a_term() {
 
 /// Promises: P1
 #[test]
-fn a_promise_blocks_votes_for_every_candidate_except_its_holder() {
+fn a_promise_blocks_votes_for_every_candidate_except_its_master() {
     let to_c = promise_to(C);
     let refused = verdict_with_promise(&to_c);
     assert_eq!(refused, Err(VoteRefusal::Promised { to: configs::name(C), remaining: SECOND }));
@@ -172,7 +172,7 @@ fn a_node_does_not_vote_in_its_quiet_period_as_master_while_stopping_or_without_
     assert_eq!(quiet, Err(VoteRefusal::QuietPeriod { remaining: SECOND }));
 
     let leading = verdict_with(|context| context.lease_left = Some(SECOND));
-    assert_eq!(leading, Err(VoteRefusal::LeaseHolder { remaining: SECOND }));
+    assert_eq!(leading, Err(VoteRefusal::LeaseOwner { remaining: SECOND }));
 
     let stopping = verdict_with(|context| context.is_stopping = true);
     assert_eq!(stopping, Err(VoteRefusal::StillStopping));

@@ -489,11 +489,11 @@ impl Addresses {
 
         // Ask the network who has each address. The result has one element per query: the hardware
         // address of the machine that answered, if any.
-        let holders = Announcer::open()?.holders(&queries)?;
+        let owners = Announcer::open()?.owners(&queries)?;
         let mut found = Vec::new();
-        for ((interface, ip), holder) in queries.into_iter().zip(holders) {
-            if let Some(holder) = holder {
-                let hardware = hardware_text(holder);
+        for ((interface, ip), owner) in queries.into_iter().zip(owners) {
+            if let Some(owner) = owner {
+                let hardware = hardware_text(owner);
                 found.push((ip, format!("{hardware} on {}", interface.name)));
             }
         }

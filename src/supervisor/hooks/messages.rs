@@ -117,7 +117,7 @@ pub enum HookReport {
     /// The supervisor does not accept commands yet, because the supervisor of an earlier daemon
     /// still holds the lock.
     Waits {
-        /// A message that names the lock holder, and the processes that the holder is waiting for.
+        /// A message that names the lock owner, and the processes that the owner is waiting for.
         words: String,
     },
     /// A line of a program's output.

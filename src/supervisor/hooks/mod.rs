@@ -42,7 +42,7 @@
 pub mod output;
 pub mod messages;
 pub mod handle;
-mod lock_holder;
+mod lock_owner;
 mod run;
 mod stop_notice;
 
@@ -243,7 +243,7 @@ impl<'a> HookSupervisor<'a> {
             let pause = backoff.pause(now);
             if backoff.is_report_due(now) {
                 // A failed send is harmless, because this report is repeated periodically.
-                self.channel.send(&HookReport::Waits { words: lock_holder::describe(lock) });
+                self.channel.send(&HookReport::Waits { words: lock_owner::describe(lock) });
             }
 
             self.wait(now, None, Some(pause));

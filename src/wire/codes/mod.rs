@@ -214,7 +214,7 @@ pub fn of_refusal(refusal: &VoteRefusal) -> Code {
         VoteRefusal::BehindLastMaster { .. } => Code::RefusedBehindLastMaster,
         VoteRefusal::PositionConflict { .. } => Code::RefusedPositionConflict,
         VoteRefusal::Promised { .. } => Code::RefusedPromised,
-        VoteRefusal::LeaseHolder { .. } => Code::RefusedLeaseHolder,
+        VoteRefusal::LeaseOwner { .. } => Code::RefusedLeaseOwner,
         VoteRefusal::StillStopping => Code::RefusedStillStopping,
         VoteRefusal::QuietPeriod { .. } => Code::RefusedQuietPeriod,
         VoteRefusal::StorageFailed => Code::RefusedStorageFailed,

@@ -546,7 +546,7 @@ codes! {
         RefusedPromised = "refused-promised":
             "A promise to another master is still in force.",
             WAIT;
-        RefusedLeaseHolder = "refused-lease-holder":
+        RefusedLeaseOwner = "refused-lease-holder":
             "The node that was asked is master itself.",
             NOTHING;
         RefusedStillStopping = "refused-still-stopping":

@@ -87,7 +87,7 @@ impl QuorumWatch {
         }
 
         let is_turn =
-            self.may_send_from.is_some_and(|from| now.local >= from) && !roster.has_lease_holder();
+            self.may_send_from.is_some_and(|from| now.local >= from) && !roster.has_lease_owner();
         if !is_turn || config.watch.quorum.is_none() || is_silenced(inputs) {
             return Vec::new();
         }

@@ -234,7 +234,7 @@ impl WatchedWorld {
         let knows_old_node = !self.watchers[node].old_nodes.is_empty();
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
-            lease_holder: master.clone(),
+            lease_owner: master.clone(),
             master: if self.has_caretaker { None } else { master },
             loss: if self.master_node() == Some(node) { self.watchers[node].loss } else { None },
             unsupported: UnsupportedFeatures {

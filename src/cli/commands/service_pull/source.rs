@@ -78,16 +78,16 @@ impl Pull<'_> {
 
         // Consider the nodes that have a valid definition, are reachable, and can be master.
         let excluded = [ServiceProblem::Unreachable, ServiceProblem::NeverLeads].map(Some);
-        let mut holders: Vec<_> = service.nodes.iter().collect();
-        holders.retain(|it| it.digest.is_some() && !excluded.contains(&it.problem));
+        let mut sources: Vec<_> = service.nodes.iter().collect();
+        sources.retain(|it| it.digest.is_some() && !excluded.contains(&it.problem));
         // Prefer this node. (`min_by_key` finds it, because only its key is `false`.)
-        let Some(first) = holders.iter().min_by_key(|it| it.node != self.status.node) else {
+        let Some(first) = sources.iter().min_by_key(|it| it.node != self.status.node) else {
             let why = "no reachable node has a valid file in effect: see quorate service list";
             return Err(Failure::new(Exit::TryAgain, why));
         };
 
-        if holders.iter().any(|it| it.digest != first.digest) {
-            let nodes: Vec<_> = holders.iter().map(|it| it.node.as_str()).collect();
+        if sources.iter().any(|it| it.digest != first.digest) {
+            let nodes: Vec<_> = sources.iter().map(|it| it.node.as_str()).collect();
             let why = format!(
                 "the master lacks it, and the files of {} differ. {BY_HAND}",
                 names::listed(&nodes)

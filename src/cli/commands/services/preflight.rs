@@ -149,9 +149,9 @@ pub(crate) fn conflicts(
     let caveat =
         if knows_master { "" } else { "; this node knows no master, so that may be the one" };
     let mut errors = Vec::new();
-    for (ip, holder) in in_use {
+    for (ip, owner) in in_use {
         errors.push(TrialResult::Error(format!(
-            "{ip} is in use by another machine ({holder}): choose an unused address, or first stop \
+            "{ip} is in use by another machine ({owner}): choose an unused address, or first stop \
              what holds it there, such as keepalived{caveat}"
         )));
     }

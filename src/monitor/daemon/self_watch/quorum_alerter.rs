@@ -218,7 +218,7 @@ impl QuorumAlerter {
     fn hand_over(&self) {
         let memory = self.monitor.watch.memory();
         for incident in memory.ended {
-            if !self.monitor.watch.roster().has_lease_holder() {
+            if !self.monitor.watch.roster().has_lease_owner() {
                 continue;
             }
 
@@ -254,7 +254,7 @@ impl Monitor {
         // A node that was removed from the cluster sends one last message, which withdraws its
         // alert. That message may be sent even if there is a master.
         let is_withdrawal = message.notices.iter().all(|it| it.incident.is_withdrawn);
-        let may_send = &|| is_withdrawal || !self.watch.roster().has_lease_holder();
+        let may_send = &|| is_withdrawal || !self.watch.roster().has_lease_owner();
         let context = SendContext { impact: impact.as_ref(), may_send, ..context };
 
         let outcome = contact::send(contact, message, &context);

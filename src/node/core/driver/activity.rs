@@ -37,7 +37,7 @@ use quorate_system::poll::Waker;
 
 use super::{Core, Driver, Notice};
 use crate::core::acting_window::ActingWindow;
-use crate::core::lease_holders::{ActivationGate, CoreState, LeaseSpan};
+use crate::core::tenants::{ActivationGate, CoreState, LeaseSpan};
 
 impl Driver {
     /// Carries out the orders to start, continue or stop acting as master. Returns an
@@ -69,7 +69,7 @@ impl Driver {
                     // `start_behind` registers the preconditions, so it must come before
                     // `open_acting_window`, which checks them.
                     let gate = core.former_master_gate(now);
-                    core.lease_holders.start_behind(LeaseSpan { term, until, kill }, gate);
+                    core.tenants.start_behind(LeaseSpan { term, until, kill }, gate);
                     core.notify(Notice::Started(term));
                     self.open_acting_window(core, term, until);
                 }
@@ -78,16 +78,16 @@ impl Driver {
                         log.extend(now, term, until);
                     }
 
-                    // Unlike in the `Start` arm, the acting window may be opened before
-                    // `lease_holders` is updated. `extend` changes none of the preconditions that
+                    // Unlike in the `Start` arm, the acting window may be opened before `tenants`
+                    // is updated. `extend` changes none of the preconditions that
                     // `open_acting_window` checks. It only queues updates for the programs.
                     self.open_acting_window(core, term, until);
-                    core.lease_holders.extend(LeaseSpan { term, until, kill });
+                    core.tenants.extend(LeaseSpan { term, until, kill });
                 }
                 ActivityOrder::Stop { term, kill } => {
                     self.acting.close();
                     let kill_time = core.node.committed().config.timing.kill();
-                    core.lease_holders.stop(term, kill, kill_time);
+                    core.tenants.stop(term, kill, kill_time);
                     stopped.extend(self.advance_stop(core));
                 }
                 // Begin or continue a planned stop.
@@ -105,8 +105,8 @@ impl Driver {
                     // threads consider it to be serving if the time window `acting` or
                     // `awaiting_jobs` is open, and they read both without a lock. Open
                     // `awaiting_jobs` before closing `acting`, so that they never see a gap.
-                    core.lease_holders.drain(term, kill, limit, &timing, now);
-                    if core.lease_holders.awaits_jobs() {
+                    core.tenants.drain(term, kill, limit, &timing, now);
+                    if core.tenants.awaits_jobs() {
                         self.awaiting_jobs.open(term, until);
                     }
                     self.acting.close();
@@ -127,7 +127,7 @@ impl Driver {
     /// node still has to wait for the watchdog or for fencing.
     fn open_acting_window(&self, core: &Core, term: Term, until: Moment) {
         // `is_held` means held back by a closed gate, not that the lease is held.
-        if !core.lease_holders.is_held() {
+        if !core.tenants.is_held() {
             self.acting.open(term, until);
         }
     }
@@ -135,12 +135,12 @@ impl Driver {
     /// Makes progress on stopping the programs at the end of this node's term as master. Once the
     /// last program is dead, returns `Input::Stopped` for the state machine (R34).
     pub(super) fn advance_stop(&self, core: &mut Core) -> Option<Input> {
-        let stopped_term = core.lease_holders.confirm(clock::now());
+        let stopped_term = core.tenants.confirm(clock::now());
 
         // A planned stop first waits for the running jobs, and `awaiting_jobs` tells other threads
         // about that phase. Close it as soon as the wait is over, even if other programs are still
         // running.
-        if !core.lease_holders.awaits_jobs() {
+        if !core.tenants.awaits_jobs() {
             self.awaiting_jobs.close();
         }
         core.send_lease_updates();
@@ -161,7 +161,7 @@ impl Driver {
     pub(crate) fn end_acting(&self, term: Term) {
         let mut core = self.lock();
         // Do nothing if `term` has ended or is already stopping.
-        if core.lease_holders.may_go_on(term) {
+        if core.tenants.may_go_on(term) {
             let request = core.next_request();
             let hold_off = Duration::ZERO;
             let reason = StepDownReason::GuardLost;
@@ -184,7 +184,7 @@ impl Driver {
         });
 
         let mut core = self.lock();
-        core.lease_holders.hold_back(gate);
+        core.tenants.hold_back(gate);
         core.fence.has_gate |= gate == ActivationGate::Fence;
     }
 
@@ -192,7 +192,7 @@ impl Driver {
     /// watchdog) still keeps it from acting as master. Returns `None` if the gate is open. Takes
     /// the driver's lock briefly.
     pub(crate) fn term_blocked_by(&self, gate: ActivationGate) -> Option<Term> {
-        self.lock().lease_holders.held_by(gate)
+        self.lock().tenants.held_by(gate)
     }
 
     /// Records that the precondition `gate` is met in `term`. If all other preconditions are met
@@ -201,7 +201,7 @@ impl Driver {
         let mut core = self.lock();
         // `let_act` marks the precondition `gate` as met. It returns the lease if that was the last
         // unmet precondition, and this node then begins to act as master.
-        if let Some(span) = core.lease_holders.let_act(gate, term) {
+        if let Some(span) = core.tenants.let_act(gate, term) {
             self.acting.open(term, span.until);
         }
         core.send_lease_updates();
@@ -251,7 +251,7 @@ impl Driver {
         let timing = core.node.committed().config.timing;
 
         CoreState {
-            task: core.lease_holders.task(timing.kill()),
+            task: core.tenants.task(timing.kill()),
             stop: timing.stop() + timing.kill(),
             reach: timing.reset_reach(),
             due_boot_ns: core.due_boot_ns,

@@ -25,9 +25,9 @@
 //! Several queries ask in which term this node is master. They are built from four conditions:
 //!
 //! - *started*: the state machine has ordered the node to start, and not yet to stop
-//!   (`LeaseHolders::may_go_on`). A gate may still keep the node from acting.
+//!   (`Tenants::may_go_on`). A gate may still keep the node from acting.
 //! - *suspended*: the node holds the lease, but maintenance has stopped all services.
-//! - *blocked*: the fence gate is closed (`LeaseHolders::held_by`). This implies *started*.
+//! - *blocked*: the fence gate is closed (`Tenants::held_by`). This implies *started*.
 //! - *listed*: the record has this node as a holder in that term.
 //!
 //! | query | condition |
@@ -58,7 +58,7 @@ use quorate_wire::holder_record;
 use quorate_wire::services::{SERVICE_RECORD, ServiceRecord};
 
 use super::{Core, Driver, Notice, RecordUpdateError};
-use crate::core::lease_holders::ActivationGate;
+use crate::core::tenants::ActivationGate;
 use crate::events::DaemonEvent;
 
 /// How long `confirm_fenced` waits for a newly elected master to commit its first update of the
@@ -160,7 +160,7 @@ impl Driver {
         let mut core = self.lock();
         let term = core.holder_record().holders.get(&self.name).copied()?;
         // Return the term only if this node is still its master and is not stopping.
-        core.lease_holders.may_go_on(term).then_some(term)
+        core.tenants.may_go_on(term).then_some(term)
     }
 
     /// Sends [`Notice::HolderRecord`] if this node's entry or confirmation in the record has
@@ -191,7 +191,7 @@ impl Driver {
         let core = self.lock();
         let (term, _) = core.node.held_lease()?;
         let is_unblocked =
-            core.leads(term) && core.lease_holders.held_by(ActivationGate::Fence).is_none();
+            core.leads(term) && core.tenants.held_by(ActivationGate::Fence).is_none();
         is_unblocked.then_some(term)
     }
 
@@ -200,7 +200,7 @@ impl Driver {
     /// the wait.
     pub(crate) fn term_blocked_without_fence_hook(&self) -> Option<Term> {
         let core = self.lock();
-        if core.fence.has_gate { None } else { core.lease_holders.held_by(ActivationGate::Fence) }
+        if core.fence.has_gate { None } else { core.tenants.held_by(ActivationGate::Fence) }
     }
 
     /// Returns whether this node has won `term` but is not yet allowed to run services, because of
@@ -208,7 +208,7 @@ impl Driver {
     pub fn is_waiting_to_act(&self, term: Term) -> bool {
         let core = self.lock();
         core.suspended_term() == Some(term)
-            || core.lease_holders.held_by(ActivationGate::Fence) == Some(term)
+            || core.tenants.held_by(ActivationGate::Fence) == Some(term)
     }
 
     /// Decides how this newly elected node deals with former masters next, such as by waiting for
@@ -254,7 +254,7 @@ impl Driver {
     /// that hook has already added itself, in `advance_takeover`.
     pub(crate) fn cleanup_need(&self, term: Term) -> CleanupNeed {
         let core = self.lock();
-        let is_needed = core.lease_holders.may_go_on(term) && core.fence.needs_cleanup();
+        let is_needed = core.tenants.may_go_on(term) && core.fence.needs_cleanup();
         if is_needed { CleanupNeed::Some } else { CleanupNeed::None }
     }
 
@@ -291,7 +291,7 @@ impl Driver {
 
     /// Returns the longest time that a program or service of this node may take to stop.
     pub(crate) fn longest_grace(&self) -> Duration {
-        self.lock().lease_holders.longest_grace()
+        self.lock().tenants.longest_grace()
     }
 
     /// Raises an alarm that `node` may still hold resources that it set up in `term`.
@@ -456,8 +456,8 @@ impl Driver {
     /// Fails unless this node holds the lease. Only the holder of the lease can commit a change,
     /// and it can do so even before it acts as master.
     fn require_lease_for_confirmation(&self) -> Result<(), String> {
-        let lease_holder = self.lock().node.lease_holder(clock::now());
-        match lease_holder {
+        let lease_owner = self.lock().node.lease_owner(clock::now());
+        match lease_owner {
             Some(master) if master == self.name => Ok(()),
             Some(master) => Err(format!("only the master can record this: run it on {master}")),
             None => Err("only a master can record this, and none acts or waits for `fence` \
@@ -564,13 +564,13 @@ impl Core {
         let is_needed = self.fence.has_gate || self.fence.needs_cleanup();
         let need = if is_needed { CleanupNeed::Some } else { CleanupNeed::None };
         let record = self.holder_record().clone();
-        self.fence.news.take(&self.name, &record, &self.lease_holders, need)
+        self.fence.news.take(&self.name, &record, &self.tenants, need)
     }
 
     /// Returns whether this node is the master of `term` and is not stopping. This includes a
     /// master that runs no services at present, as during maintenance.
     fn leads(&self, term: Term) -> bool {
-        self.lease_holders.may_go_on(term) || self.suspended_term() == Some(term)
+        self.tenants.may_go_on(term) || self.suspended_term() == Some(term)
     }
 
     /// Returns the term in which this node holds the lease but runs nothing, because maintenance

@@ -78,7 +78,7 @@ impl Core {
     /// Sends `Notice::StopWaits` if a planned stop would wait for another time than before, either
     /// for the running jobs or for the programs of `quorate run`.
     pub(super) fn announce_stop_waits(&mut self) {
-        let waits = [self.lease_holders.job_wait(), self.lease_holders.program_wait()];
+        let waits = [self.tenants.job_wait(), self.tenants.program_wait()];
         if self.announced_stop_waits != waits {
             self.announced_stop_waits = waits;
             self.notify(Notice::StopWaits);

@@ -18,9 +18,9 @@ use quorate_system::thread::lock;
 use super::{Core, Driver};
 use crate::core::counters::Counters;
 use crate::core::hook_results::HookResults;
-use crate::core::lease_holders::StopTime;
 use crate::core::snapshot::Snapshot;
 use crate::core::stall_detector::LoopProgress;
+use crate::core::tenants::StopTime;
 use crate::input_sink::ClusterState;
 use crate::network::ConnectionStatus;
 
@@ -58,7 +58,7 @@ impl Driver {
             committed: core.node.committed().clone(),
             accepted: core.node.durable().accepted.clone(),
             holder_record: core.holder_record().clone(),
-            waits_for: core.lease_holders.waits_for(),
+            waits_for: core.tenants.waits_for(),
             connections,
         }
     }
@@ -139,7 +139,7 @@ impl Driver {
     /// `Winner`, not as `Master`.
     pub(super) fn publish(&self, core: &Core, now: Moment) {
         let mut summary = core.node.summary(now);
-        if core.lease_holders.is_held() && summary.current_role == CurrentRole::Master {
+        if core.tenants.is_held() && summary.current_role == CurrentRole::Master {
             summary.current_role = CurrentRole::Winner;
         }
 
@@ -149,7 +149,7 @@ impl Driver {
         self.snapshot_cell.put(Snapshot {
             summary,
             place,
-            lease_holder: core.node.lease_holder(now),
+            lease_owner: core.node.lease_owner(now),
         });
     }
 
@@ -199,7 +199,7 @@ impl Core {
     /// `Master`.
     pub(super) fn status(&self, now: Moment) -> Status {
         let mut status = self.node.status(now);
-        if self.lease_holders.is_held() && status.current_role == CurrentRole::Master {
+        if self.tenants.is_held() && status.current_role == CurrentRole::Master {
             status.current_role = CurrentRole::Winner;
             status.acting_until = None;
         }

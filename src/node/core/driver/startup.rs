@@ -19,9 +19,9 @@ use crate::core::acting_window::ActingWindow;
 use crate::core::clock_watch::ClockWatch;
 use crate::core::counters::Counters;
 use crate::core::hook_results::HookResults;
-use crate::core::lease_holders::{LeaseHolders, Mailboxes};
 use crate::core::snapshot::{Snapshot, SnapshotCell};
 use crate::core::stall_detector::LoopProgress;
+use crate::core::tenants::{Mailboxes, Tenants};
 use crate::events::EventRing;
 use crate::events::acting_log::ActingLog;
 use crate::events::log_levels::LogLevels;
@@ -64,7 +64,7 @@ impl Driver {
             event_ring: EventRing::default(),
             log_levels: LogLevels::default(),
             started_boot_ns: clock::now().boot_ns,
-            lease_holders: LeaseHolders::default(),
+            tenants: Tenants::default(),
             mailboxes: Mailboxes::default(),
             announced_stop_waits: [None; 2],
             won: None,

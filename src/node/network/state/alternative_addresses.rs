@@ -101,7 +101,7 @@ impl NetworkState {
     /// through DHCP, even if no address in cluster.yaml is still correct.
     pub(crate) fn learn_from_wrong_key(&self, ending: &SessionError, place: SocketAddr) {
         let SessionError::Tls(error) = ending else { return };
-        let Some(member) = tls::wrong_key(error).and_then(|pin| self.trust.holder(&pin)) else {
+        let Some(member) = tls::wrong_key(error).and_then(|pin| self.trust.owner(&pin)) else {
             return;
         };
 

@@ -140,7 +140,7 @@ impl NetworkState {
         let mut inbound = lock(&self.inbound);
 
         // Check the key again, because cluster.yaml may have changed since the handshake.
-        if self.is_closing() || self.trust.holder(pin).as_ref() != Some(peer) {
+        if self.is_closing() || self.trust.owner(pin).as_ref() != Some(peer) {
             return false;
         }
 

@@ -3,5 +3,5 @@
 pub(crate) mod acting_window;
 mod clock_watch;
 pub(crate) mod driver;
-pub(crate) mod lease_holders;
+pub(crate) mod tenants;
 pub(crate) mod stall_detector;

@@ -49,7 +49,7 @@ fn follower() -> Snapshot {
         heartbeat: HEARTBEAT,
     };
 
-    Snapshot { summary, place, lease_holder: None }
+    Snapshot { summary, place, lease_owner: None }
 }
 
 /// Wraps `snapshot` for the endpoints. The node holds no lease, and its core thread is on time.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_node::core::lease_holders::{CoreState, MastershipPhase};
+use quorate_node::core::tenants::{CoreState, MastershipPhase};
 use quorate_node::workload::watchdog_policy::{
     HELD_MAX, POLL_EVERY, WatchdogAction, WatchdogPolicy,
 };

@@ -19,7 +19,7 @@ fn a_master_grants_at_once_and_extends_the_grant_repeatedly() {
     let test_dir = TestDir::new();
     let mut stream = connect(&served(&test_dir));
 
-    // `Hold` registers the client as a holder of the master's lease.
+    // `Hold` registers the client as a tenant.
     let Response::Granted(grant) =
         ask(&mut stream, &Request::Hold { gathers: false, role: RunWhile::Master })
     else {

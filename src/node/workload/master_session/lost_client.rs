@@ -26,7 +26,7 @@ use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Interest, wait, wait_for_waker};
 
 use super::{Incoming, MasterSession, SessionEnd, left_until};
-use crate::core::lease_holders::KillDeadline;
+use crate::core::tenants::KillDeadline;
 use crate::workload::process_search;
 use crate::workload::reaper::Reaper;
 use crate::workload::survivors::SurvivorReport;

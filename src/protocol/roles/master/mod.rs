@@ -373,7 +373,7 @@ impl Master {
     }
 
     /// Returns the time until which this master holds the lease, whether or not it runs services
-    /// (N9). A master without services counts as the holder only once it has committed the
+    /// (N9). A master without services counts as the owner only once it has committed the
     /// configuration in this term.
     pub(crate) fn held_until(&self, state: &NodeState) -> Option<Moment> {
         match state.safety.activity {

@@ -97,11 +97,11 @@ impl NodeState {
     /// renewal.
     pub(crate) fn lost_master(&self, now: Moment) -> Option<&NodeId> {
         let promise = self.safety.promise.as_ref()?;
-        let peer = self.peers.heard(&promise.holder, now, self.dead_after());
+        let peer = self.peers.heard(&promise.master, now, self.dead_after());
         let is_still_sending = peer.is_some_and(|peer| {
             peer.last_heard.held_since(promise.renewed) >= self.timing().heartbeat()
         });
-        if is_still_sending { None } else { Some(&promise.holder) }
+        if is_still_sending { None } else { Some(&promise.master) }
     }
 
     /// Returns the number of rivals that should run for election before this node. The node delays
@@ -181,7 +181,7 @@ impl NodeState {
             Activity::Idle => {
                 let promise = self.running_promise(now)?;
                 let is_active_master = promise.is_acting && promise.term == self.durable().term;
-                is_active_master.then(|| promise.holder.clone())
+                is_active_master.then(|| promise.master.clone())
             }
         }
     }
@@ -305,7 +305,7 @@ impl NodeState {
 }
 
 /// Returns whether `document` allows a caretaker: a node that holds the lease but runs no services.
-/// Monitoring needs a lease holder even when only an operator may replace a lost master (N9).
+/// Monitoring needs a lease owner even when only an operator may replace a lost master (N9).
 fn allows_caretaker(document: &Document) -> bool {
     document.config.is_monitoring && !document.config.moves_by_itself()
 }

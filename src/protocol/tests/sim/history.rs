@@ -164,7 +164,7 @@ pub(crate) fn release_in(from: usize, message: &Message) -> Option<(usize, Term)
         Message::Release(release) => Some((from, release.term)),
         Message::TimeoutNow(release) => Some((from, release.term)),
         Message::PreVote(asked) | Message::Vote(asked) => {
-            asked.release.as_ref().map(|release| (configs::index(&release.holder), release.term))
+            asked.release.as_ref().map(|release| (configs::index(&release.master), release.term))
         }
         Message::Beat(_)
         | Message::Heartbeat(_)
@@ -272,9 +272,9 @@ impl History {
         self.acts_from[voter] != disk && !counts
     }
 
-    /// Returns whether `voter` has learned that the master `holder` has released `term`.
-    fn knows_released(&self, voter: usize, holder: usize, term: Term) -> bool {
-        self.known_released.get(&(voter, holder)).is_some_and(|known| *known >= term)
+    /// Returns whether `voter` has learned that `master` has released `term`.
+    fn knows_released(&self, voter: usize, master: usize, term: Term) -> bool {
+        self.known_released.get(&(voter, master)).is_some_and(|known| *known >= term)
     }
 
     /// Returns the bit mask of the voters' disks in the configuration at `position`.
@@ -301,12 +301,12 @@ impl History {
         contains_majority(disks | 1 << self.acts_from[node], self.former_electors[node])
     }
 
-    /// Returns the voters whose promise to support the master `holder` is still valid at `now`. The
-    /// result is a bit mask in which bit `i` stands for the voter with disk `i`. The master itself
-    /// is not included.
-    pub(crate) fn bound_to(&self, holder: usize, now: TrueTime) -> u32 {
+    /// Returns the voters whose promise to support `master` is still valid at `now`. The result is
+    /// a bit mask in which bit `i` stands for the voter with disk `i`. The master itself is not
+    /// included.
+    pub(crate) fn bound_to(&self, master: usize, now: TrueTime) -> u32 {
         let is_bound = |promises: &[Option<VoterPromise>; VOTERS_MAX]| {
-            promises[holder].is_some_and(|promise| promise.until > now)
+            promises[master].is_some_and(|promise| promise.until > now)
         };
         let bits = self.promises.iter().enumerate().filter(|(_, promises)| is_bound(promises));
         bits.fold(0, |bound, (disk, _)| bound | 1 << disk)
@@ -471,8 +471,8 @@ impl History {
             // A heartbeat shows that its sender has won an election. By then, a majority had
             // stopped supporting the masters of earlier terms, so their leases have ended. Drop
             // this node's promises to those masters (R24).
-            for (holder, promise) in self.promises_of(node).iter_mut().enumerate() {
-                promise.take_if(|promise| holder != from && promise.term < beat.term);
+            for (master, promise) in self.promises_of(node).iter_mut().enumerate() {
+                promise.take_if(|promise| master != from && promise.term < beat.term);
             }
 
             // Record whether the node knows that the master has released its lease:
@@ -492,19 +492,19 @@ impl History {
 
         // When a master releases its lease, this node's promise to it ends. That also applies to a
         // release that a third node forwards, provided that the master really sent it.
-        if let Some((holder, term)) = release_in(from, message)
-            && self.released.contains(&(holder, term))
+        if let Some((master, term)) = release_in(from, message)
+            && self.released.contains(&(master, term))
         {
             // Record that the node knows of this release, for the invariant checks. A release that
             // is forwarded inside a vote request does not count: the node may never have taken part
             // in the released term.
             if !matches!(message, Message::Vote(_)) {
-                let known = self.known_released.entry((node, holder)).or_insert(term);
+                let known = self.known_released.entry((node, master)).or_insert(term);
                 *known = (*known).max(term);
             }
 
-            self.promises_of(node)[holder].take_if(|promise| promise.term <= term);
-            self.receipts[node][holder].free(term);
+            self.promises_of(node)[master].take_if(|promise| promise.term <= term);
+            self.receipts[node][master].free(term);
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::tests::sim::verdicts::{
     failed_disks_are_silent, handovers_lead_to_the_next, living_children_bind,
     masters_know_what_was_committed, masters_may_lead, one_content_per_position, one_vote_per_term,
     one_winner_per_term, refusals_move_no_term, refused_edits_stay_out, released_for_ever,
-    released_when_dead, releases_name_holders, said_after_written, terms_of_acting_rise,
+    released_when_dead, releases_name_masters, said_after_written, terms_of_acting_rise,
     votes_go_to_newer_documents, votes_keep_promises, winners_have_votes_on_disk,
 };
 
@@ -145,7 +145,7 @@ static ORACLES: [Oracle; COUNT] = [
         &[Release],
         "P9",
         "a node that still holds the resource says so in its release",
-        releases_name_holders,
+        releases_name_masters,
     ),
     oracle(
         &[Began, Heartbeat, HeartbeatAck],

@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Simulates new monitoring data, which the lease holder replicates along with the
+    /// Simulates new monitoring data, which the lease owner replicates along with the
     /// configuration, as its *attachment*. In a run with monitoring, this happens on two calls out
     /// of three.
     pub(crate) fn attach(&mut self) {
@@ -141,11 +141,11 @@ impl World {
             let Some(running) = self.machines[*node].node.as_ref() else { return false };
             running.held_lease().is_some() && running.state.other_incumbent().is_some()
         };
-        let holder = self.acting().or_else(|| (0..self.plan.size).find(is_caretaker));
+        let owner = self.acting().or_else(|| (0..self.plan.size).find(is_caretaker));
         if !is_due {
             return;
         }
-        let Some(node) = holder else { return };
+        let Some(node) = owner else { return };
         let Some(running) = self.machines[node].node.as_ref() else { return };
 
         // The request counter makes each content unique.

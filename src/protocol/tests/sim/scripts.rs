@@ -593,8 +593,8 @@ fn a_second_master_speaks(mut stage: TestCluster) {
     };
 
     stage.deliver(B, C, Message::Heartbeat(heartbeat));
-    let (holder, _) = stage.status(B).promise.expect("b follows a master");
-    assert!(holder == configs::name(A), "P2 a second master of one term is not followed");
+    let (master, _) = stage.status(B).promise.expect("b follows a master");
+    assert!(master == configs::name(A), "P2 a second master of one term is not followed");
 }
 
 /// R17: for about 30 s, C rejects one heartbeat per second and claims to be in a later term. The
@@ -731,7 +731,7 @@ fn another_document_asks(mut stage: TestCluster) {
 /// promise to A.
 fn a_release_forces_a_vote(mut stage: TestCluster) {
     let term = stage.term(A);
-    let release = Released { holder: configs::name(C), term: Term(term.0 - 1), is_undone: true };
+    let release = Released { master: configs::name(C), term: Term(term.0 - 1), is_undone: true };
     let vote = vote_request(&stage, C, after(term, 1), Some(release));
     stage.deliver(B, C, vote);
     stage.run_for(TICK);

@@ -70,7 +70,7 @@ fn format_verdict(verdict: &VoterDecision) -> String {
 
 fn format_vote_request(request: &VoteRequest) -> String {
     let release =
-        request.release.as_ref().map(|r| format!(" after {} left {:?}", r.holder, r.term));
+        request.release.as_ref().map(|r| format!(" after {} left {:?}", r.master, r.term));
     format!("{:?} at {}{}", request.term, request.position, release.unwrap_or_default())
 }
 

@@ -326,16 +326,16 @@ pub(crate) fn votes_keep_promises(view: &View<'_>, fact: &Fact<'_>) -> Option<St
     // The promises that this voter has given, indexed by the master that received them.
     let promises = view.history.promises.get(view.history.disks[voter])?;
 
-    for (holder, promise) in promises.iter().enumerate() {
+    for (master, promise) in promises.iter().enumerate() {
         let Some(promise) = promise else { continue };
 
-        let is_to_third_node = holder != candidate && holder != voter;
+        let is_to_third_node = master != candidate && master != voter;
         if is_to_third_node && promise.until > view.now {
             let voter = configs::name(voter);
-            let holder = configs::name(holder);
+            let master = configs::name(master);
             let candidate = configs::name(candidate);
             return Some(format!(
-                "{voter} votes for {candidate}, promised to {holder} until {}",
+                "{voter} votes for {candidate}, promised to {master} until {}",
                 promise.until
             ));
         }
@@ -388,7 +388,7 @@ pub(crate) fn refusals_move_no_term(view: &View<'_>, fact: &Fact<'_>) -> Option<
         refusal,
         VoteRefusal::Promised { .. }
             | VoteRefusal::QuietPeriod { .. }
-            | VoteRefusal::LeaseHolder { .. }
+            | VoteRefusal::LeaseOwner { .. }
             | VoteRefusal::StillStopping
             | VoteRefusal::StorageFailed
     );
@@ -468,7 +468,7 @@ pub(crate) fn released_when_dead(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
 
 /// Checks that a lease release does not falsely claim that the cleanup is complete. The claim is
 /// false if the releasing master still holds the resource that its hooks set up.
-pub(crate) fn releases_name_holders(view: &View<'_>, fact: &Fact<'_>) -> Option<String> {
+pub(crate) fn releases_name_masters(view: &View<'_>, fact: &Fact<'_>) -> Option<String> {
     let Fact::Said {
         node, message: Message::Release(release) | Message::TimeoutNow(release), ..
     } = fact

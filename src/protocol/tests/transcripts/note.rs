@@ -110,7 +110,7 @@ pub(super) fn of_verdict(verdict: &VoterDecision) -> Option<String> {
 
 fn describe_vote_request(request: &VoteRequest) -> String {
     let release = request.release.as_ref();
-    let release = release.map(|r| format!(", {} gave {:?} up", r.holder, r.term));
+    let release = release.map(|r| format!(", {} gave {:?} up", r.master, r.term));
     format!("{:?}, with document {}{}", request.term, request.position, release.unwrap_or_default())
 }
 

@@ -454,7 +454,7 @@ impl NodeState {
         }
 
         // The rest applies only to messages from the master that this node follows.
-        if self.running_promise(now).is_none_or(|promise| promise.holder != *from) {
+        if self.running_promise(now).is_none_or(|promise| promise.master != *from) {
             return;
         }
         let survey = presence.outlook.as_ref().and_then(|outlook| outlook.survey);

@@ -10,7 +10,7 @@
 //! [`availability`] checks the outages and interruptions.
 //!
 //! ```text
-//! scenario, schedule ──► host ──┬── daemon    Node, LeaseHolders, Takeover, a job, the fence hook
+//! scenario, schedule ──► host ──┬── daemon    Node, Tenants, Takeover, a job, the fence hook
 //!                         │     ├── runner    Machine, its files, its probes
 //! oracles, availability ◄─┘     ├── steps     supervisors, and what they have set up
 //!                               └── program   a `master` hook, or `quorate run`

@@ -1,24 +1,19 @@
 //! The simulated daemon of one machine.
 //!
-//! Production code makes the decisions: `Node`, `LeaseHolders` and `Takeover`. This file passes the
+//! Production code makes the decisions: `Node`, `Tenants` and `Takeover`. This file passes the
 //! inputs and effects between them as the real daemon does, and simulates a job, the `fence` hook
 //! and the `position` command.
 //!
 //! ```text
-//! peers, disk ◄──► Node ── start, stop ──► LeaseHolders ── lease updates ──► runner, job
+//! peers, disk ◄──► Node ── start, stop ──► Tenants ── lease updates ──► runner, job
 //!                   ▲                           ▲
 //!                   │ commit the record         │ open the fence gate
 //!                   └───────── Takeover ────────┘
 //!                                 └──► `fence` hook
 //! ```
 //!
-//! The word *holder* has two meanings here:
-//!
-//! - A *lease holder* is a local process that runs under this node's lease: the service runner or
-//!   the job. `LeaseHolders` tracks these processes.
-//! - The *record of holders* is the replicated list of nodes that may not have cleaned up after
-//!   their time as master. The winner of an election starts no services while `Takeover` deals with
-//!   those nodes. This wait is called the *fence gate*.
+//! The winner of an election starts no services while `Takeover` deals with former masters that
+//! have not cleaned up. This wait is called the *fence gate*.
 //!
 //! The host drives the daemon through these methods:
 //!
@@ -48,7 +43,6 @@ use crate::durable::Document;
 use crate::effects::{ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason};
 use crate::fitness::Unfitness;
 use crate::holders::{CleanupNeed, HolderRecord, HolderReports};
-use crate::lease_holders::{ActivationGate, HolderId, LeaseHolders, LeaseSpan, StopTime};
 use crate::membership::Override;
 use crate::message::{Envelope, Message};
 use crate::mutant::Rule;
@@ -57,6 +51,7 @@ use crate::runner::knowledge;
 use crate::runner::messages::{RunnerReport, Situation};
 use crate::status::Status;
 use crate::takeover::{HolderNews, Takeover};
+use crate::tenants::{ActivationGate, LeaseSpan, StopTime, TenantId, Tenants};
 use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs;
 use crate::tests::sim::disk::{Disk, Ending};
@@ -134,7 +129,7 @@ pub(super) struct Daemon {
 
     // The production state machines.
     node: Node,
-    lease_holders: LeaseHolders,
+    tenants: Tenants,
     /// Remembers which changes of the `HolderRecord` have already been passed to `node`. That
     /// record is the replicated list of the nodes that may still hold resources.
     holder_news: HolderNews,
@@ -166,10 +161,9 @@ struct Timers {
 /// What the daemon knows about the service runner.
 struct RunnerLink {
     session: Option<Session>,
-    /// The id under which a disconnected runner is still registered in `LeaseHolders`. The runner
-    /// stays registered until its supervisor processes, which run the steps of its services, have
-    /// exited.
-    orphaned_holder: Option<HolderId>,
+    /// The id under which a disconnected runner is still registered in `Tenants`. The runner stays
+    /// registered until its supervisor processes, which run the steps of its services, have exited.
+    orphaned_tenant: Option<TenantId>,
     /// Why the runner, or its absence, makes this node unfit to be master.
     unfitness: Option<Unfitness>,
     /// Whether any runner has reported to this daemon that its services need a cleanup.
@@ -181,9 +175,8 @@ struct Session {
     /// The unique id of this connection. The daemon drops messages that carry the id of an earlier
     /// connection.
     id: u64,
-    /// The id under which the runner is registered in `LeaseHolders`, once it has asked for the
-    /// lease.
-    holder: Option<HolderId>,
+    /// The id under which the runner is registered in `Tenants`, once it has asked for the lease.
+    tenant: Option<TenantId>,
     /// The last term for which the runner was ordered to stop.
     stopped_term: Option<u64>,
     last_report: Option<RunnerReport>,
@@ -193,7 +186,7 @@ struct Session {
 
 /// A job that runs under this node's lease.
 struct Job {
-    holder: HolderId,
+    tenant: TenantId,
     term: Term,
     /// When the job finishes, unless it is killed first.
     finish_at: TrueTime,
@@ -259,9 +252,9 @@ impl Daemon {
 
         // A node with a `fence` hook does not start its services right after winning an election.
         // It first checks for former masters that need fencing.
-        let mut lease_holders = LeaseHolders::default();
+        let mut tenants = Tenants::default();
         if files.has_fence {
-            lease_holders.hold_back(ActivationGate::Fence);
+            tenants.hold_back(ActivationGate::Fence);
         }
 
         let mut daemon = Self {
@@ -271,7 +264,7 @@ impl Daemon {
             has_killed_job: false,
             released: None,
             node: node.with_undo(cleanup).with_given_up(files.has_given_up),
-            lease_holders,
+            tenants,
             holder_news: HolderNews::default(),
             index,
             timers: Timers {
@@ -281,7 +274,7 @@ impl Daemon {
             },
             runner: RunnerLink {
                 session: None,
-                orphaned_holder: None,
+                orphaned_tenant: None,
                 unfitness: None,
                 cleanup_need: CleanupNeed::None,
             },
@@ -321,7 +314,7 @@ impl Daemon {
     /// up or be fenced.
     pub(super) fn acting_term(&self) -> Option<Term> {
         let (term, _) = self.node.held_lease()?;
-        (self.lease_holders.may_go_on(term) && !self.lease_holders.is_held()).then_some(term)
+        (self.tenants.may_go_on(term) && !self.tenants.is_held()).then_some(term)
     }
 
     /// Like `acting_term`, but returns `None` once a handover has begun in that term.
@@ -402,10 +395,10 @@ impl Daemon {
             return;
         }
 
-        let holder = self.lease_holders.join(bus.moment(), KILL_TIME);
-        let holder = holder.expect("the limit of lease holders is not reached");
-        self.lease_holders.set_stop_time(holder, Some(StopTime::Job(grace)));
-        self.job = Some(Job { holder, term, finish_at: bus.now.after(duration), kill_at: None });
+        let tenant = self.tenants.join(bus.moment(), KILL_TIME);
+        let tenant = tenant.expect("the limit of tenants is not reached");
+        self.tenants.set_stop_time(tenant, Some(StopTime::Job(grace)));
+        self.job = Some(Job { tenant, term, finish_at: bus.now.after(duration), kill_at: None });
 
         self.timers.tick = Some(bus.now);
         self.timers.reconcile = Some(bus.now);
@@ -424,7 +417,7 @@ impl Daemon {
         // Before `input`, the node gets any pending news about the local processes that run under
         // its lease, and about the replicated list of nodes that may still hold resources.
         let mut inputs = VecDeque::from_iter(self.take_completed_stop(bus));
-        inputs.extend(self.lease_holders.take_inputs());
+        inputs.extend(self.tenants.take_inputs());
         inputs.extend(self.take_record_changes(files));
         inputs.push_back(input);
 
@@ -441,7 +434,7 @@ impl Daemon {
     /// Returns `Input::Stopped` once all processes that ran under the lease of an ending term have
     /// stopped.
     fn take_completed_stop(&mut self, bus: &Bus) -> Option<Input> {
-        self.lease_holders.confirm(bus.moment()).map(|term| Input::Stopped { term })
+        self.tenants.confirm(bus.moment()).map(|term| Input::Stopped { term })
     }
 
     /// Returns the inputs that tell the node of changes in:
@@ -453,7 +446,7 @@ impl Daemon {
         // even if its services need no cleanup.
         let need = if files.has_fence { CleanupNeed::Some } else { self.runner.cleanup_need };
         let own_name = configs::name(self.index);
-        self.holder_news.take(&own_name, &self.seen.record, &self.lease_holders, need)
+        self.holder_news.take(&own_name, &self.seen.record, &self.tenants, need)
     }
 
     /// Runs one step of the node, and carries out its effects. Returns the inputs that result
@@ -511,19 +504,19 @@ impl Daemon {
                 let must_wait = committed_record(&self.node).holds_back(&reports);
 
                 let gate = must_wait.then_some(ActivationGate::Fence);
-                self.lease_holders.start_behind(LeaseSpan { term, until, kill }, gate);
+                self.tenants.start_behind(LeaseSpan { term, until, kill }, gate);
                 self.timers.reconcile = Some(bus.now);
             }
             ActivityOrder::Extend { term, until, kill } => {
-                self.lease_holders.extend(LeaseSpan { term, until, kill });
+                self.tenants.extend(LeaseSpan { term, until, kill });
             }
             ActivityOrder::Stop { term, kill } => {
                 self.mastership.ending_term = Some(term);
-                self.lease_holders.stop(term, kill, timing.kill());
+                self.tenants.stop(term, kill, timing.kill());
             }
             ActivityOrder::Drain { term, kill, limit } => {
                 self.mastership.ending_term = Some(term);
-                self.lease_holders.drain(term, kill, limit, &timing, bus.moment());
+                self.tenants.drain(term, kill, limit, &timing, bus.moment());
             }
         }
     }
@@ -614,7 +607,7 @@ impl Daemon {
             self.timers.tick,
             self.timers.reconcile,
             self.timers.sample,
-            self.lease_holders.next().map(time_of),
+            self.tenants.next().map(time_of),
             self.job.as_ref().map(|job| job.finish_at),
             self.job.as_ref().and_then(|job| job.kill_at),
         ];
@@ -626,7 +619,7 @@ impl Daemon {
     pub(super) fn settle(&mut self, has_orphans: bool, files: &mut DaemonFiles, bus: &mut Bus) {
         let now = bus.now;
         let mut must_tick =
-            is_due(self.timers.tick, now) || is_due(self.lease_holders.next().map(time_of), now);
+            is_due(self.timers.tick, now) || is_due(self.tenants.next().map(time_of), now);
 
         // The protocol state machine may be waiting for a job to end, or for the last supervisor
         // process of a dead runner to exit. Give it a tick when either happens.
@@ -635,8 +628,8 @@ impl Daemon {
             self.end_job(&job, bus);
             must_tick = true;
         }
-        if !has_orphans && let Some(holder) = self.runner.orphaned_holder.take() {
-            self.remove_orphaned_holder(holder);
+        if !has_orphans && let Some(tenant) = self.runner.orphaned_tenant.take() {
+            self.remove_orphaned_tenant(tenant);
             must_tick = true;
         }
         if must_tick {
@@ -658,21 +651,20 @@ impl Daemon {
         self.has_killed_job |= was_killed;
         bus.count(if was_killed { KILLED_JOB } else { "a finished job" });
 
-        self.lease_holders.gone(job.holder, job.term);
-        self.lease_holders.leave(job.holder);
+        self.tenants.gone(job.tenant, job.term);
+        self.tenants.leave(job.tenant);
         self.timers.reconcile = Some(bus.now);
     }
 
     /// Unregisters a dead runner from the processes that run under this node's lease. Called once
     /// all of the runner's step supervisor processes have exited.
-    fn remove_orphaned_holder(&mut self, holder: HolderId) {
-        // If the runner was running services, tell `lease_holders` that their processes have
-        // exited. `gone` needs the term in which they ran, and `due` is called only to find that
-        // term.
-        if let Some(deadline) = self.lease_holders.due(holder, Duration::ZERO) {
-            self.lease_holders.gone(holder, deadline.term);
+    fn remove_orphaned_tenant(&mut self, tenant: TenantId) {
+        // If the runner was running services, tell `tenants` that their processes have exited.
+        // `gone` needs the term in which they ran, and `due` is called only to find that term.
+        if let Some(deadline) = self.tenants.due(tenant, Duration::ZERO) {
+            self.tenants.gone(tenant, deadline.term);
         }
-        self.lease_holders.leave(holder);
+        self.tenants.leave(tenant);
     }
 
     /// Passes the result of the `position` command to the node, and schedules the next run.

@@ -3,7 +3,7 @@
 //!
 //! `RunnerLink` is in one of three states:
 //!
-//! | `session` | `orphaned_holder` | state |
+//! | `session` | `orphaned_tenant` | state |
 //! |---|---|---|
 //! | `None` | `None` | a runner may connect |
 //! | set | `None` | a runner is connected |
@@ -13,12 +13,12 @@ use super::{Daemon, DaemonFiles, KILL_TIME, Session};
 use crate::effects::Input;
 use crate::fitness::{Fitness, Unfitness};
 use crate::holders::CleanupNeed;
-use crate::lease_holders::{LeaseSpan, LeaseUpdate, StopTime};
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
 use crate::runner::lease::Limits;
 use crate::runner::messages::{MaintenanceKind, RunnerReport, Situation};
 use crate::status::{CurrentRole, Status};
+use crate::tenants::{LeaseSpan, LeaseUpdate, StopTime};
 use crate::tests::sim::services::world::{Bus, Channel, Event, time_of};
 use crate::types::{Moment, Term};
 use crate::undo::UndoReport;
@@ -32,14 +32,14 @@ impl Daemon {
     /// Accepts a connection from a runner, and returns its id. Returns `None` while the previous
     /// runner still counts as connected, or while its step supervisors are alive.
     pub(in crate::tests::sim::services) fn attach(&mut self, bus: &mut Bus) -> Option<u64> {
-        if self.runner.session.is_some() || self.runner.orphaned_holder.is_some() {
+        if self.runner.session.is_some() || self.runner.orphaned_tenant.is_some() {
             return None;
         }
 
         let id = bus.new_instance_id();
         self.runner.session = Some(Session {
             id,
-            holder: None,
+            tenant: None,
             stopped_term: None,
             last_report: None,
             last_situation: None,
@@ -64,27 +64,27 @@ impl Daemon {
 
         match message {
             Some(DaemonOrder::Hold) => {
-                session.holder = self.lease_holders.join(bus.moment(), KILL_TIME);
+                session.tenant = self.tenants.join(bus.moment(), KILL_TIME);
             }
             Some(DaemonOrder::AnnounceGrace(grace)) => {
-                if let Some(holder) = session.holder {
-                    self.lease_holders.set_stop_time(holder, grace.map(StopTime::Services));
+                if let Some(tenant) = session.tenant {
+                    self.tenants.set_stop_time(tenant, grace.map(StopTime::Services));
                 }
             }
             Some(DaemonOrder::EndLease { term }) => {
-                if let Some(holder) = session.holder {
-                    self.lease_holders.gone(holder, Term(term));
+                if let Some(tenant) = session.tenant {
+                    self.tenants.gone(tenant, Term(term));
                 }
             }
             Some(DaemonOrder::Report(report)) => self.handle_report(report, files, bus),
             None => {
                 // The runner's step supervisor processes may outlive it, and they run under this
                 // node's lease. So keep the runner's registration with the lease, as
-                // `orphaned_holder`.
-                if let Some(holder) = session.holder {
-                    self.lease_holders.disconnected(holder);
+                // `orphaned_tenant`.
+                if let Some(tenant) = session.tenant {
+                    self.tenants.disconnected(tenant);
                 }
-                self.runner.orphaned_holder = session.holder;
+                self.runner.orphaned_tenant = session.tenant;
                 self.runner.session = None;
             }
         }
@@ -170,7 +170,7 @@ impl Daemon {
         // resources. Send zero if the record has no entry for this node, or if the node may not
         // keep running services in that term.
         let recorded_term = match self.record().holders.get(&status.node) {
-            Some(&term) if self.lease_holders.may_go_on(term) => term.0,
+            Some(&term) if self.tenants.may_go_on(term) => term.0,
             _ => 0,
         };
 
@@ -181,27 +181,27 @@ impl Daemon {
             recorded_term: Some(recorded_term),
             confirmation: self.record().confirmation(&status.node),
             expects_record: files.has_cleanup_marker,
-            job_wait_ms: self.lease_holders.job_wait().map(|wait| wait.as_millis() as u64),
-            is_stopping_for_fault: self.lease_holders.is_draining_for_fault(),
+            job_wait_ms: self.tenants.job_wait().map(|wait| wait.as_millis() as u64),
+            is_stopping_for_fault: self.tenants.is_draining_for_fault(),
             maintenance: self.is_in_maintenance().then_some(MaintenanceKind::Paused),
             shared_failures: self.seen.shared_failures.iter().map(ToString::to_string).collect(),
             ..Situation::default()
         }
     }
 
-    /// Passes each pending lease update to its holder, which is the job or the runner.
+    /// Passes each pending lease update to its tenant, which is the job or the runner.
     pub(super) fn send_lease_updates(&mut self, bus: &mut Bus) {
-        for (holder, update) in self.lease_holders.take_updates() {
+        for (tenant, update) in self.tenants.take_updates() {
             // The job does not react to an order to stop, so only its kill deadline is updated. It
             // runs until it finishes or reaches that deadline.
             if let Some(job) = &mut self.job
-                && job.holder == holder
+                && job.tenant == tenant
             {
                 job.kill_at = Some(time_of(kill_deadline(update)));
             }
 
             if let Some(session) = &mut self.runner.session
-                && session.holder == Some(holder)
+                && session.tenant == Some(tenant)
             {
                 let input = Box::new(session.translate(update, bus.moment()));
                 bus.send(

@@ -10,9 +10,9 @@ use core::time::Duration;
 use super::{Daemon, DaemonFiles, ElectionWin, FenceRun};
 use crate::effects::{ClientRequest, Input};
 use crate::holders::{HolderRecord, HolderReports, Target};
-use crate::lease_holders::ActivationGate;
 use crate::status::{PeerStatus, Status};
 use crate::takeover::{FencePolicy, Takeover, TakeoverStep};
+use crate::tenants::ActivationGate;
 use crate::tests::sim::configs;
 use crate::tests::sim::services::world::{Bus, millis, seconds};
 use crate::types::{NodeId, Term};
@@ -60,15 +60,15 @@ impl Daemon {
         let mut takeover_step = None;
         if unrecorded_end.is_some() {
             record.end_term(&reports, win.inherited_term);
-        } else if self.lease_holders.held_by(ActivationGate::Fence).is_some() {
+        } else if self.tenants.held_by(ActivationGate::Fence).is_some() {
             let hook = files.has_fence.then(|| FencePolicy {
                 timeout: FENCE_TIMEOUT,
                 ignored_after: None,
-                longest_grace: self.lease_holders.longest_grace(),
+                longest_grace: self.tenants.longest_grace(),
                 last_master: Target::Nobody,
             });
             takeover_step = Some(win.advance(&mut record, &reports, hook.as_ref(), files, bus));
-        } else if self.lease_holders.may_go_on(term) {
+        } else if self.tenants.may_go_on(term) {
             record.keep_up(&reports, self.runner.cleanup_need);
         }
 
@@ -122,7 +122,7 @@ impl Daemon {
     ) -> Duration {
         match step {
             TakeoverStep::Act | TakeoverStep::StayIdle => {
-                self.lease_holders.let_act(ActivationGate::Fence, status.term);
+                self.tenants.let_act(ActivationGate::Fence, status.term);
                 self.deliver(Input::Tick, files, bus);
                 Duration::ZERO
             }

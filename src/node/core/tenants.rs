@@ -1,5 +1,4 @@
-//! The mailboxes that deliver the updates of [`LeaseHolders`] to the *lease holders*: the programs,
-//! jobs, hooks and service runner that act under this node's lease.
+//! The mailboxes that deliver the updates of [`Tenants`] to each tenant.
 //!
 //! Each mailbox holds only the latest message, so the sender never has to wait for a slow program.
 
@@ -12,26 +11,26 @@ use quorate_protocol::types::Term;
 use quorate_system::poll::Waker;
 use quorate_system::thread::lock;
 
-pub(crate) use quorate_protocol::lease_holders::{
-    ActivationGate, HOLDERS_MAX, HolderId, KillDeadline, LeaseHolders, LeaseSpan, LeaseUpdate,
-    MastershipPhase, StopTime,
+pub(crate) use quorate_protocol::tenants::{
+    ActivationGate, KillDeadline, LeaseSpan, LeaseUpdate, MastershipPhase, StopTime, TENANTS_MAX,
+    TenantId, Tenants,
 };
 
-/// The mailboxes of all lease holders.
+/// The mailboxes of all tenants.
 #[derive(Debug, Default)]
-pub(crate) struct Mailboxes(BTreeMap<HolderId, Arc<Mailbox>>);
+pub(crate) struct Mailboxes(BTreeMap<TenantId, Arc<Mailbox>>);
 
 impl Mailboxes {
-    /// Adds the mailbox of a lease holder that has just registered.
-    pub(crate) fn insert(&mut self, id: HolderId, mailbox: &Arc<Mailbox>) {
+    /// Adds the mailbox of a tenant that has just registered.
+    pub(crate) fn insert(&mut self, id: TenantId, mailbox: &Arc<Mailbox>) {
         self.0.insert(id, Arc::clone(mailbox));
     }
 
-    /// Passes each pending lease update to the mailbox of its *holder*, a program that runs under
-    /// the master's lease. Drops the mailboxes of programs that are not in `holders` any more.
-    pub(crate) fn deliver(&mut self, holders: &mut LeaseHolders) {
-        self.0.retain(|id, _| holders.contains(*id));
-        for (id, lease_update) in holders.take_updates() {
+    /// Passes each pending lease update to the mailbox of its tenant. Drops the mailboxes of
+    /// tenants that are not in `tenants` any more.
+    pub(crate) fn deliver(&mut self, tenants: &mut Tenants) {
+        self.0.retain(|id, _| tenants.contains(*id));
+        for (id, lease_update) in tenants.take_updates() {
             if let Some(mailbox) = self.0.get(&id) {
                 mailbox.put(lease_update);
             }
@@ -39,7 +38,7 @@ impl Mailboxes {
     }
 }
 
-/// The latest lease update for one holder, and a waker that signals its arrival.
+/// The latest lease update for one tenant, and a waker that signals its arrival.
 #[derive(Debug)]
 pub struct Mailbox {
     newest: Mutex<Option<LeaseUpdate>>,

@@ -12,15 +12,15 @@ use quorate_system::procfs::Snapshot;
 pub(super) fn describe(lock: &File) -> String {
     let locks = fs::read_to_string("/proc/locks").unwrap_or_default();
     let inode = lock.metadata().map(|file| file.ino()).unwrap_or_default();
-    let Some(holder) = holder(&locks, inode) else {
+    let Some(owner) = owner(&locks, inode) else {
         return "the hook supervisor of an earlier daemon holds hooks.lock; /proc/locks does not \
                 show its process"
             .to_owned();
     };
 
-    // List all living descendants of the lock holder.
+    // List all living descendants of the lock owner.
     let mut descendants =
-        Snapshot::take().map(|all| all.below(&[holder], |_| false)).unwrap_or_default();
+        Snapshot::take().map(|all| all.below(&[owner], |_| false)).unwrap_or_default();
     descendants.retain(|process| !process.is_dead());
     let waits = if descendants.is_empty() {
         String::new()
@@ -29,12 +29,12 @@ pub(super) fn describe(lock: &File) -> String {
         format!(", which is waiting for {names} to exit")
     };
 
-    format!("hooks.lock is held by {}{waits}", kill::public_name(holder))
+    format!("hooks.lock is held by {}{waits}", kill::public_name(owner))
 }
 
 /// Returns the id of the process that has locked the file with this inode. `locks` is the content
 /// of /proc/locks, whose lines look like `1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE 0 EOF`.
-fn holder(locks: &str, inode: u64) -> Option<i32> {
+fn owner(locks: &str, inode: u64) -> Option<i32> {
     let inode = inode.to_string();
     locks.lines().find_map(|line| {
         // Processes that only wait for a lock do not match: their lines have `->` before `FLOCK`.
@@ -46,7 +46,7 @@ fn holder(locks: &str, inode: u64) -> Option<i32> {
         if !is_same_file {
             return None;
         }
-        // The id is zero or negative if the lock holder is not a process in our PID namespace.
+        // The id is zero or negative if the lock owner is not a process in our PID namespace.
         pid.parse().ok().filter(|pid| *pid > 0)
     })
 }

@@ -1,37 +1,37 @@
-//! Tracks the *lease holders*: the programs, jobs, hooks and the service runner that act under this
+//! Tracks the *tenants*: the programs, jobs, hooks and the service runner that act under this
 //! node's lease as master.
 //!
-//! This module decides in which order the holders stop (R83, R181), and when the last of them is
+//! This module decides in which order the tenants stop (R83, R181), and when the last of them is
 //! confirmed dead (R34). In a *planned end* (a drain), the master keeps renewing its lease, so that
-//! each holder gets the time that it needs to stop.
+//! each tenant gets the time that it needs to stop.
 //!
 //! ```text
 //! planned end:  jobs finish ──► services and programs stop ──► hook `backup` runs
 //! fault:        all stop at once, and only cleanup may take longer than the limit (R179)
 //! ```
 //!
-//! `LeaseHolders` sits between the node's state machine and the holders. The caller passes the
-//! messages between them:
+//! `Tenants` sits between the node's state machine and the tenants. The caller passes the messages
+//! between them:
 //!
 //! | when | call | then |
 //! |---|---|---|
 //! | the node gives an `ActivityOrder` | `start`, `extend`, `stop` or `drain` | `confirm`, after the last two |
-//! | a holder reports | `join`, `set_stop_time`, `gone`, `disconnected`, `leave` | step the node |
+//! | a tenant reports | `join`, `set_stop_time`, `gone`, `disconnected`, `leave` | step the node |
 //! | before every step of the node, and at `next` | `confirm`, then `take_inputs` | pass `Input::Stopped` and those inputs to the node |
-//! | after any of these | `take_updates` | send each update to its holder |
+//! | after any of these | `take_updates` | send each update to its tenant |
 //!
-//! If a holder disconnects without reporting `gone`, the daemon watches its processes until they
-//! are dead. If the daemon cannot see those processes, the holder counts as alive until its last
+//! If a tenant disconnects without reporting `gone`, the daemon watches its processes until they
+//! are dead. If the daemon cannot see those processes, the tenant counts as alive until its last
 //! kill deadline, plus the time that killing takes, has certainly passed. This is safe because the
-//! holder's supervisor enforces the deadline by its own clocks, even without the daemon.
+//! tenant's supervisor enforces the deadline by its own clocks, even without the daemon.
 //!
 //! The fields `span` and `stopping` determine the phase:
 //!
 //! | `span` | `stopping` | phase | entered by |
 //! |---|---|---|---|
-//! | `None` | `None` | no holder acts | `confirm`, once the last holder is dead |
-//! | set | `None` | this node has the lease, and the holders act once `held_by` is empty | `start` |
-//! | `None` | set, without a `Drain` | all holders stop at once | `stop` |
+//! | `None` | `None` | no tenant acts | `confirm`, once the last tenant is dead |
+//! | set | `None` | this node has the lease, and the tenants act once `held_by` is empty | `start` |
+//! | `None` | set, without a `Drain` | all tenants stop at once | `stop` |
 //! | `None` | set, with a `Drain` | a planned end, which the module `drain` handles | `drain` |
 
 mod drain;
@@ -47,7 +47,7 @@ use crate::mutant::Mutation;
 
 /// The maximum number of programs that may run under this node's lease, or wait for it, at the same
 /// time.
-pub const HOLDERS_MAX: usize = 128;
+pub const TENANTS_MAX: usize = 128;
 
 /// The term and the deadlines within which a program may act.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,36 +60,36 @@ pub struct LeaseSpan {
     pub kill: Moment,
 }
 
-/// A message to a lease holder.
+/// A message to a tenant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LeaseUpdate {
-    /// The holder may begin to act.
+    /// The tenant may begin to act.
     Granted(LeaseSpan),
-    /// The holder may continue until the new deadlines.
+    /// The tenant may continue until the new deadlines.
     Extended(LeaseSpan),
-    /// The holder must stop.
+    /// The tenant must stop.
     Stop {
         /// The term that ends.
         term: Term,
-        /// The time at which the holder is killed.
+        /// The time at which the tenant is killed.
         kill: Moment,
     },
-    /// The holder must stop, but a later message may change its deadline `kill` (R83). This is sent
-    /// only to holders that have requested more time than `timing.stop`.
+    /// The tenant must stop, but a later message may change its deadline `kill` (R83). This is sent
+    /// only to tenants that have requested more time than `timing.stop`.
     Drain {
         /// The term that ends.
         term: Term,
-        /// The time at which the holder is killed.
+        /// The time at which the tenant is killed.
         kill: Moment,
     },
 }
 
-/// How long a holder may take to stop when mastership ends in a planned way (R83).
+/// How long a tenant may take to stop when mastership ends in a planned way (R83).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StopTime {
     /// The `--grace` period of a program.
     Program(Duration),
-    /// The `--grace` period of a job. The other holders keep running until the job has finished
+    /// The `--grace` period of a job. The other tenants keep running until the job has finished
     /// (R181).
     Job(Duration),
     /// The longest `stop` time among the service runner's services. It applies in full even after a
@@ -100,7 +100,7 @@ pub enum StopTime {
     Hooks(Duration),
 }
 
-/// A condition that keeps the lease holders from acting although this node has won the election.
+/// A condition that keeps the tenants from acting although this node has won the election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ActivationGate {
     /// The hardware watchdog is not armed yet.
@@ -109,31 +109,31 @@ pub enum ActivationGate {
     Fence,
 }
 
-/// Identifies a holder.
+/// Identifies a tenant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct HolderId(u64);
+pub struct TenantId(u64);
 
-/// The daemon's link to a holder, which determines how the daemon learns that the holder has ended.
+/// The daemon's link to a tenant, which determines how the daemon learns that the tenant has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum HolderLink {
-    /// The holder is connected, and reports its end.
+enum TenantLink {
+    /// The tenant is connected, and reports its end.
     Connected,
-    /// The holder is connected, but never receives lease updates.
+    /// The tenant is connected, but never receives lease updates.
     ConnectedIdle,
-    /// The holder has disconnected or does not respond, and the daemon watches its processes.
+    /// The tenant has disconnected or does not respond, and the daemon watches its processes.
     Watched,
-    /// The lease holder has disconnected, and the daemon cannot watch its processes. It counts as
-    /// dead once its last kill deadline, plus the time that killing takes, has passed.
+    /// The tenant has disconnected, and the daemon cannot watch its processes. It counts as dead
+    /// once its last kill deadline, plus the time that killing takes, has passed.
     Left,
 }
 
-/// A holder's kill deadline. If its supervisor works, all of the holder's processes are dead
+/// A tenant's kill deadline. If its supervisor works, all of the tenant's processes are dead
 /// `kill_time` after `kill`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KillDeadline {
-    /// The term in which the holder may act.
+    /// The term in which the tenant may act.
     pub term: Term,
-    /// The latest kill deadline that the holder may rely on.
+    /// The latest kill deadline that the tenant may rely on.
     pub kill: Moment,
     /// How long killing takes.
     pub kill_time: Duration,
@@ -143,46 +143,46 @@ pub struct KillDeadline {
 ///
 /// | field | written by | change |
 /// |---|---|---|
-/// | `acts` | `grant` (from `start`, `let_act` or `join`) | set, if the holder is `Connected` |
+/// | `acts` | `grant` (from `start`, `let_act` or `join`) | set, if the tenant is `Connected` |
 /// | | `extend`, `update_draining` | the deadline is postponed, but never brought forward |
 /// | | `gone` | cleared |
 /// | `link` | `join`, `join_idle` | begins as `Connected` or `ConnectedIdle`, respectively |
 /// | | `disconnected`, `leave` | becomes `Watched` or `Left`, and is never connected again |
 /// | `stop_time` | `set_stop_time` | replaced |
-/// | `draining` | the first `drain` of a term | set, if the holder is acting |
+/// | `draining` | the first `drain` of a term | set, if the tenant is acting |
 /// | | any `drain` with `StopLimit::Jobs` | `needs` is shortened for a job that goes first |
 /// | | `update_draining` | `last_update` is set when an update is queued |
 /// | | `gone` | cleared |
 ///
-/// A holder is removed only after it has `Left`: by `leave` if it is not acting, and otherwise by
+/// A tenant is removed only after it has `Left`: by `leave` if it is not acting, and otherwise by
 /// `remove_dead`.
 #[derive(Debug)]
-struct LeaseHolder {
-    /// The term in which the holder may act, and the latest kill deadline that it may rely on.
-    /// `None` if the holder is not acting. A holder counts as acting until it is confirmed dead,
-    /// even after an order to stop. `stop` does not shorten the deadline here, because the holder
+struct LeaseOwner {
+    /// The term in which the tenant may act, and the latest kill deadline that it may rely on.
+    /// `None` if the tenant is not acting. A tenant counts as acting until it is confirmed dead,
+    /// even after an order to stop. `stop` does not shorten the deadline here, because the tenant
     /// may never receive that order.
     acts: Option<(Term, Moment)>,
-    link: HolderLink,
-    /// The time that the holder has requested for a planned stop. `None` means `timing.stop`.
+    link: TenantLink,
+    /// The time that the tenant has requested for a planned stop. `None` means `timing.stop`.
     stop_time: Option<StopTime>,
-    /// The holder's state in the planned stop that is in progress, if there is one.
+    /// The tenant's state in the planned stop that is in progress, if there is one.
     draining: Option<Draining>,
 }
 
-/// The state of one holder during a planned end of mastership.
+/// The state of one tenant during a planned end of mastership.
 #[derive(Clone, Copy, Debug)]
 struct Draining {
-    /// How long the holder may take, from the beginning of its own stop.
+    /// How long the tenant may take, from the beginning of its own stop.
     needs: Duration,
-    /// Whether the holder is a job that must finish before the other holders stop.
+    /// Whether the tenant is a job that must finish before the other tenants stop.
     goes_first: bool,
-    /// The last update that was queued for the holder in this planned end, or `None` before the
+    /// The last update that was queued for the tenant in this planned end, or `None` before the
     /// first. It suppresses duplicates, and all updates after a `Stop`.
     last_update: Option<LeaseUpdate>,
 }
 
-/// A planned end of mastership, in which each holder gets the stop time that it has requested.
+/// A planned end of mastership, in which each tenant gets the stop time that it has requested.
 ///
 /// Only `awaits_jobs` and `jobs_end` change after `begin_to_drain` has created it:
 ///
@@ -196,27 +196,27 @@ struct Draining {
 #[derive(Clone, Copy, Debug)]
 struct Drain {
     began: Moment,
-    /// Whether mastership ends because of a fault. In that case all holders stop at the same time.
+    /// Whether mastership ends because of a fault. In that case all tenants stop at the same time.
     is_fault: bool,
     /// The default stop time, `timing.stop`.
     stop: Duration,
-    /// The time at which the wait for jobs ends, and the other lease holders begin to stop. While
-    /// jobs are still running (`awaits_jobs`), this is only an upper bound.
+    /// The time at which the wait for jobs ends, and the other tenants begin to stop. While jobs
+    /// are still running (`awaits_jobs`), this is only an upper bound.
     jobs_end: Moment,
-    /// Whether the other holders are still waiting for running jobs to finish.
+    /// Whether the other tenants are still waiting for running jobs to finish.
     awaits_jobs: bool,
 }
 
-/// A term that is ending, and whose holders are not all confirmed dead yet.
+/// A term that is ending, and whose tenants are not all confirmed dead yet.
 #[derive(Clone, Copy, Debug)]
 struct Stopping {
     term: Term,
-    /// The time at which the remaining holders are killed. In a planned end, each call of `drain`
-    /// replaces it, and a holder's own deadline may be earlier.
+    /// The time at which the remaining tenants are killed. In a planned end, each call of `drain`
+    /// replaces it, and a tenant's own deadline may be earlier.
     kill: Moment,
     /// How long killing takes.
     kill_time: Duration,
-    /// The progress of a planned end. `None` if all holders were ordered to stop at once.
+    /// The progress of a planned end. `None` if all tenants were ordered to stop at once.
     drain: Option<Drain>,
 }
 
@@ -232,25 +232,25 @@ struct Stopping {
 /// | `stop` | cleared | set without a `Drain`, even during a planned end | emptied |
 /// | the first `drain` | cleared | set with a new `Drain` | emptied |
 /// | a later `drain` | | gets the new `kill`, and keeps its `Drain` | |
-/// | `confirm` | | cleared once no holder is acting | |
+/// | `confirm` | | cleared once no tenant is acting | |
 #[derive(Debug, Default)]
-pub struct LeaseHolders {
-    holders: BTreeMap<HolderId, LeaseHolder>,
-    /// The number of holders that have ever joined. Each new holder's id is taken from this
+pub struct Tenants {
+    tenants: BTreeMap<TenantId, LeaseOwner>,
+    /// The number of tenants that have ever joined. Each new tenant's id is taken from this
     /// counter.
     joined: u64,
     /// The current term and its deadlines. `None` if this node is not master, or has begun to stop.
     span: Option<LeaseSpan>,
-    /// The term that is ending. `None` before the order to stop, and once all holders are dead.
+    /// The term that is ending. `None` before the order to stop, and once all tenants are dead.
     stopping: Option<Stopping>,
     /// The preconditions (gates) that `hold_back` has registered. They must be met anew in every
     /// term.
     gates: Vec<ActivationGate>,
-    /// The preconditions (gates) that are not met yet in this term, and so keep the lease holders
-    /// from running.
+    /// The preconditions (gates) that are not met yet in this term, and so keep the tenants from
+    /// running.
     held_by: Vec<ActivationGate>,
-    /// The messages to holders that `take_updates` has not returned yet.
-    updates: Vec<(HolderId, LeaseUpdate)>,
+    /// The messages to tenants that `take_updates` has not returned yet.
+    updates: Vec<(TenantId, LeaseUpdate)>,
     /// The value of the last `Input::StopTime` that was passed to the node.
     reported_stop_time: Duration,
     /// The value of the last `Input::RunsJob` that was passed to the node.
@@ -258,14 +258,14 @@ pub struct LeaseHolders {
     mutation: Mutation,
 }
 
-impl LeaseHolders {
-    /// Creates an empty set of holders for a mutation test, in which `mutation` disables one rule.
+impl Tenants {
+    /// Creates an empty set of tenants for a mutation test, in which `mutation` disables one rule.
     #[cfg(test)]
     pub(crate) fn under(mutation: &Mutation) -> Self {
         Self { mutation: mutation.clone(), ..Self::default() }
     }
 
-    /// Begins a term as master. All holders receive the lease as soon as every precondition
+    /// Begins a term as master. All tenants receive the lease as soon as every precondition
     /// (`ActivationGate`) is met.
     pub fn start(&mut self, span: LeaseSpan) {
         self.start_behind(span, None);
@@ -274,8 +274,8 @@ impl LeaseHolders {
     /// Like `start`, but with the additional precondition `gate` for this term, besides those that
     /// `hold_back` has registered.
     pub fn start_behind(&mut self, span: LeaseSpan, gate: Option<ActivationGate>) {
-        let is_idle = self.holders.values().all(|holder| holder.acts.is_none());
-        assert!(is_idle, "holders of an earlier term are gone before the next begins");
+        let is_idle = self.tenants.values().all(|tenant| tenant.acts.is_none());
+        assert!(is_idle, "tenants of an earlier term are gone before the next begins");
 
         self.span = Some(span);
         self.held_by = self.gates.iter().copied().chain(gate).collect();
@@ -284,13 +284,13 @@ impl LeaseHolders {
         }
     }
 
-    /// Extends the lease of all connected holders that are acting in the term of `span`.
+    /// Extends the lease of all connected tenants that are acting in the term of `span`.
     pub fn extend(&mut self, span: LeaseSpan) {
         self.span = Some(span);
 
-        for (id, holder) in &mut self.holders {
-            if holder.link == HolderLink::Connected
-                && let Some((term, kill)) = &mut holder.acts
+        for (id, tenant) in &mut self.tenants {
+            if tenant.link == TenantLink::Connected
+                && let Some((term, kill)) = &mut tenant.acts
                 && *term == span.term
             {
                 *kill = kill.latest(span.kill);
@@ -299,8 +299,8 @@ impl LeaseHolders {
         }
     }
 
-    /// Orders all holders to stop, and to kill any remaining processes at the time `kill`.
-    /// `kill_time` is how long killing takes. A holder that never receives this order still kills
+    /// Orders all tenants to stop, and to kill any remaining processes at the time `kill`.
+    /// `kill_time` is how long killing takes. A tenant that never receives this order still kills
     /// its processes at the last deadline that it was sent.
     pub fn stop(&mut self, term: Term, kill: Moment, kill_time: Duration) {
         let last_kill = self.span.take().map_or(kill, |span| span.kill);
@@ -308,18 +308,18 @@ impl LeaseHolders {
         self.stopping =
             Some(Stopping { term, kill: last_kill.earliest(kill), kill_time, drain: None });
 
-        let acting = self.holders.iter().filter(|(_, holder)| holder.acts.is_some());
+        let acting = self.tenants.iter().filter(|(_, tenant)| tenant.acts.is_some());
         self.updates.extend(acting.map(|(id, _)| (*id, LeaseUpdate::Stop { term, kill })));
     }
 
-    /// Returns the term that is being stopped, as soon as all of its lease holders are dead. Each
-    /// term is returned only once.
+    /// Returns the term that is being stopped, as soon as all of its tenants are dead. Each term is
+    /// returned only once.
     pub fn confirm(&mut self, now: Moment) -> Option<Term> {
         let Stopping { term, kill_time, .. } = self.stopping?;
         self.remove_dead(now, kill_time);
         self.update_draining(now);
 
-        if self.holders.values().any(|holder| holder.acts.is_some()) {
+        if self.tenants.values().any(|tenant| tenant.acts.is_some()) {
             return None;
         }
 
@@ -327,27 +327,27 @@ impl LeaseHolders {
         Some(term)
     }
 
-    /// Returns the time at which `confirm` must be called again, unless a lease holder reports
-    /// something before then.
+    /// Returns the time at which `confirm` must be called again, unless a tenant reports something
+    /// before then.
     pub fn next(&self) -> Option<Moment> {
         let Stopping { kill_time, drain, .. } = self.stopping?;
         let jobs_end = drain.filter(|it| it.awaits_jobs).map(|it| it.jobs_end);
 
-        // A holder that has left reports nothing, so only a timeout shows that it is dead.
-        let left = self.holders.values().filter(|holder| holder.link == HolderLink::Left);
-        let dead_at = left.filter_map(|holder| holder.acts.map(|(_, kill)| kill.after(kill_time)));
+        // A tenant that has left reports nothing, so only a timeout shows that it is dead.
+        let left = self.tenants.values().filter(|tenant| tenant.link == TenantLink::Left);
+        let dead_at = left.filter_map(|tenant| tenant.acts.map(|(_, kill)| kill.after(kill_time)));
 
         dead_at.chain(jobs_end).min_by_key(|moment| (moment.boot_ns, moment.raw_ns))
     }
 
-    /// Removes the lease holders that disconnected without reporting that their processes had
-    /// exited, once those processes are certainly dead.
+    /// Removes the tenants that disconnected without reporting that their processes had exited,
+    /// once those processes are certainly dead.
     fn remove_dead(&mut self, now: Moment, kill_time: Duration) {
-        self.holders.retain(|_, holder| !holder.is_surely_dead(now, kill_time));
+        self.tenants.retain(|_, tenant| !tenant.is_surely_dead(now, kill_time));
     }
 
-    /// Returns the messages to holders that were queued since the last call, in order.
-    pub fn take_updates(&mut self) -> Vec<(HolderId, LeaseUpdate)> {
+    /// Returns the messages to tenants that were queued since the last call, in order.
+    pub fn take_updates(&mut self) -> Vec<(TenantId, LeaseUpdate)> {
         mem::take(&mut self.updates)
     }
 
@@ -371,20 +371,20 @@ impl LeaseHolders {
         inputs
     }
 
-    /// Registers `gate` as a precondition for all later terms. After each `start`, no lease holder
-    /// may run until `let_act` is called for this gate.
+    /// Registers `gate` as a precondition for all later terms. After each `start`, no tenant may
+    /// run until `let_act` is called for this gate.
     pub fn hold_back(&mut self, gate: ActivationGate) {
         self.gates.push(gate);
     }
 
-    /// Returns whether this node has the lease, but its lease holders may not run yet because a
+    /// Returns whether this node has the lease, but its tenants may not run yet because a
     /// precondition (a gate, such as the watchdog) is not met.
     pub fn is_held(&self) -> bool {
         !self.held_by.is_empty()
     }
 
-    /// Returns the term in which the unmet precondition `gate` keeps the lease holders from
-    /// running, or `None` if it is met.
+    /// Returns the term in which the unmet precondition `gate` keeps the tenants from running, or
+    /// `None` if it is met.
     pub fn held_by(&self, gate: ActivationGate) -> Option<Term> {
         if !self.held_by.contains(&gate) {
             return None;
@@ -393,7 +393,7 @@ impl LeaseHolders {
     }
 
     /// Marks the precondition `gate` as met in `term`. If it was the last unmet one, grants the
-    /// lease to all holders and returns the granted span.
+    /// lease to all tenants and returns the granted span.
     pub fn let_act(&mut self, gate: ActivationGate, term: Term) -> Option<LeaseSpan> {
         let span = self.span?;
         if !self.is_held() || span.term != term {
@@ -410,8 +410,8 @@ impl LeaseHolders {
     }
 
     fn grant_all(&mut self, span: LeaseSpan) {
-        for (id, holder) in &mut self.holders {
-            if let Some(update) = holder.grant(span) {
+        for (id, tenant) in &mut self.tenants {
+            if let Some(update) = tenant.grant(span) {
                 self.updates.push((*id, update));
             }
         }
@@ -439,15 +439,15 @@ impl LeaseHolders {
         }
     }
 
-    /// Adds a holder, and grants it the lease if this node is acting as master. Returns `None` if
-    /// the limit of holders is reached.
-    pub fn join(&mut self, now: Moment, kill_time: Duration) -> Option<HolderId> {
-        let id = self.add_holder(HolderLink::Connected, now, kill_time)?;
+    /// Adds a tenant, and grants it the lease if this node is acting as master. Returns `None` if
+    /// the limit of tenants is reached.
+    pub fn join(&mut self, now: Moment, kill_time: Duration) -> Option<TenantId> {
+        let id = self.add_tenant(TenantLink::Connected, now, kill_time)?;
 
         if !self.is_held()
             && let Some(span) = self.span
-            && let Some(holder) = self.holders.get_mut(&id)
-            && let Some(update) = holder.grant(span)
+            && let Some(tenant) = self.tenants.get_mut(&id)
+            && let Some(update) = tenant.grant(span)
         {
             self.updates.push((id, update));
         }
@@ -455,26 +455,26 @@ impl LeaseHolders {
         Some(id)
     }
 
-    /// Adds a holder that never receives the lease, and only counts towards `HOLDERS_MAX`. Returns
+    /// Adds a tenant that never receives the lease, and only counts towards `TENANTS_MAX`. Returns
     /// `None` if that limit is reached.
-    pub fn join_idle(&mut self, now: Moment, kill_time: Duration) -> Option<HolderId> {
-        self.add_holder(HolderLink::ConnectedIdle, now, kill_time)
+    pub fn join_idle(&mut self, now: Moment, kill_time: Duration) -> Option<TenantId> {
+        self.add_tenant(TenantLink::ConnectedIdle, now, kill_time)
     }
 
-    fn add_holder(
+    fn add_tenant(
         &mut self,
-        link: HolderLink,
+        link: TenantLink,
         now: Moment,
         kill_time: Duration,
-    ) -> Option<HolderId> {
+    ) -> Option<TenantId> {
         self.remove_dead(now, kill_time);
-        if self.holders.len() >= HOLDERS_MAX {
+        if self.tenants.len() >= TENANTS_MAX {
             return None;
         }
 
         self.joined += 1;
-        let id = HolderId(self.joined);
-        self.holders.insert(id, LeaseHolder { acts: None, link, stop_time: None, draining: None });
+        let id = TenantId(self.joined);
+        self.tenants.insert(id, LeaseOwner { acts: None, link, stop_time: None, draining: None });
         Some(id)
     }
 
@@ -483,67 +483,67 @@ impl LeaseHolders {
         self.span.is_some()
     }
 
-    /// Returns whether the holders of `term` may continue, because they have not been ordered to
+    /// Returns whether the tenants of `term` may continue, because they have not been ordered to
     /// stop.
     pub fn may_go_on(&self, term: Term) -> bool {
         self.span.is_some_and(|span| span.term == term)
     }
 
-    /// Handles a holder's report that all its processes of `term` are dead. The holder does not
+    /// Handles a tenant's report that all its processes of `term` are dead. The tenant does not
     /// receive the lease again before the next term.
-    pub fn gone(&mut self, id: HolderId, term: Term) {
-        if let Some(holder) = self.holders.get_mut(&id)
-            && holder.acts.is_some_and(|(acts_in, _)| acts_in == term)
+    pub fn gone(&mut self, id: TenantId, term: Term) {
+        if let Some(tenant) = self.tenants.get_mut(&id)
+            && tenant.acts.is_some_and(|(acts_in, _)| acts_in == term)
         {
-            holder.acts = None;
-            holder.draining = None;
+            tenant.acts = None;
+            tenant.draining = None;
         }
     }
 
-    /// Marks a holder that has disconnected or does not respond. The caller watches the holder's
+    /// Marks a tenant that has disconnected or does not respond. The caller watches the tenant's
     /// processes, and calls `gone` when they are dead.
-    pub fn disconnected(&mut self, id: HolderId) {
-        if let Some(holder) = self.holders.get_mut(&id) {
-            holder.link = HolderLink::Watched;
+    pub fn disconnected(&mut self, id: TenantId) {
+        if let Some(tenant) = self.tenants.get_mut(&id) {
+            tenant.link = TenantLink::Watched;
         }
     }
 
-    /// Marks a holder that has disconnected and whose processes are not watched. The holder is
+    /// Marks a tenant that has disconnected and whose processes are not watched. The tenant is
     /// removed at once unless it is acting.
-    pub fn leave(&mut self, id: HolderId) {
-        if let Some(holder) = self.holders.get_mut(&id) {
-            holder.link = HolderLink::Left;
+    pub fn leave(&mut self, id: TenantId) {
+        if let Some(tenant) = self.tenants.get_mut(&id) {
+            tenant.link = TenantLink::Left;
         }
-        self.holders.retain(|_, holder| holder.link != HolderLink::Left || holder.acts.is_some());
+        self.tenants.retain(|_, tenant| tenant.link != TenantLink::Left || tenant.acts.is_some());
     }
 
-    /// Returns whether the holder `id` is still registered.
-    pub fn contains(&self, id: HolderId) -> bool {
-        self.holders.contains_key(&id)
+    /// Returns whether the tenant `id` is still registered.
+    pub fn contains(&self, id: TenantId) -> bool {
+        self.tenants.contains_key(&id)
     }
 
-    /// Returns the kill deadline of the holder `id`, or `None` if the holder is not acting.
-    pub fn due(&self, id: HolderId, kill_time: Duration) -> Option<KillDeadline> {
-        let (term, kill) = self.holders.get(&id)?.acts?;
+    /// Returns the kill deadline of the tenant `id`, or `None` if the tenant is not acting.
+    pub fn due(&self, id: TenantId, kill_time: Duration) -> Option<KillDeadline> {
+        let (term, kill) = self.tenants.get(&id)?.acts?;
         Some(KillDeadline { term, kill, kill_time })
     }
 }
 
-impl LeaseHolder {
-    /// Returns whether the holder has left, and its supervisor has had enough time to kill its
+impl LeaseOwner {
+    /// Returns whether the tenant has left, and its supervisor has had enough time to kill its
     /// processes.
     fn is_surely_dead(&self, now: Moment, kill_time: Duration) -> bool {
-        if self.link != HolderLink::Left {
+        if self.link != TenantLink::Left {
             return false;
         }
         let Some((_, kill)) = self.acts else { return true };
         now.has_surely_reached(kill.after(kill_time))
     }
 
-    /// Lets the holder act within `span`, and returns the message to send to it. Returns `None` if
-    /// the holder does not receive lease updates.
+    /// Lets the tenant act within `span`, and returns the message to send to it. Returns `None` if
+    /// the tenant does not receive lease updates.
     fn grant(&mut self, span: LeaseSpan) -> Option<LeaseUpdate> {
-        if self.link != HolderLink::Connected {
+        if self.link != TenantLink::Connected {
             return None;
         }
         self.acts = Some((span.term, span.kill));
@@ -554,7 +554,7 @@ impl LeaseHolder {
 /// The phase of mastership, as the hardware watchdog sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MastershipPhase {
-    /// No holder is acting, and no process of an earlier term is alive.
+    /// No tenant is acting, and no process of an earlier term is alive.
     Idle,
     /// This node has the lease, but may not start the master's programs until the watchdog is
     /// armed.
@@ -571,8 +571,8 @@ pub enum MastershipPhase {
         /// The time by which all processes of this term must be dead.
         limit: Moment,
     },
-    /// All lease holders were ordered to stop, but are not confirmed dead yet. During a planned
-    /// stop the master keeps renewing its lease, and each renewal postpones `limit` (R88).
+    /// All tenants were ordered to stop, but are not confirmed dead yet. During a planned stop the
+    /// master keeps renewing its lease, and each renewal postpones `limit` (R88).
     Stopping {
         /// The time by which all processes of this term must be dead.
         limit: Moment,
