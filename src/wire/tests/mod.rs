@@ -22,7 +22,9 @@ use std::time::Duration;
 
 use quorate_protocol::durable::{Durable, Identity};
 use quorate_protocol::fitness::{Unfitness, sendable};
-use quorate_protocol::message::{Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState};
+use quorate_protocol::message::{
+    Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState, Released, VoteRefusal,
+};
 use quorate_protocol::placement::outages::DOWN_NAMES_BYTES_MAX;
 use quorate_protocol::types::{ClusterId, Nonce, Position, Term};
 use quorate_wire::codec::{BODY_MAX, WireError, decode, encode, hash_of};
@@ -90,6 +92,15 @@ fn damaged_messages_never_panic_and_a_truncated_json_line_is_rejected() {
         let is_inside_the_line = bytes[..at].iter().all(|byte| *byte != b'\n');
         assert!(!is_inside_the_line || read(&bytes[..at]).is_err());
     }
+}
+
+#[test]
+fn names_that_differ_in_the_source_keep_their_spelling_on_the_wire() {
+    let released = Released { master: id("a"), term: Term(4), is_undone: true };
+    assert_eq!(serde_json::to_value(released).unwrap()["holder"], "a");
+
+    let refusal = VoteRefusal::LeaseOwner { remaining: Duration::from_nanos(7) };
+    assert_eq!(serde_json::to_value(refusal).unwrap()["lease-holder"]["remaining_ns"], 7);
 }
 
 /// H16
