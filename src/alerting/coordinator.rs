@@ -201,7 +201,8 @@ impl Coordinator {
                         incident.reason = failures.reason.clone();
                     }
                 }
-                // Each run of a job renews its reason. The other two cause no reminders.
+                // The reason of a job is renewed by each of its runs. Incidents about a failover or
+                // the quorum cause no reminders.
                 Subject::Job(_) | Subject::Failover | Subject::Quorum(_) => {}
             }
         }

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize, Serializer};
 pub const DETAIL_BYTES_MAX: usize = 1024;
 /// The maximum number of measurements per probe.
 pub const MEASUREMENTS_MAX: usize = 24;
-/// The maximum number of failed tries in an observation.
 pub const FAILED_TRIES_MAX: usize = 10;
 /// Separates the individual warnings in the `reason` of a result. The master splits the `reason`s
 /// from all nodes at this string, and those nodes may run other releases. So the string is part of

@@ -221,7 +221,8 @@ impl Assessment<'_> {
             let place = service.node.as_deref().or(master).unwrap_or("the master");
 
             if let Some(mut finding) = self.unavailability(service, place) {
-                // The handover explains a long wait, but must not turn it into a notice (R298).
+                // The handover is the cause of a long wait. Do not record that cause, because an
+                // expected cause would downgrade this finding to a notice (R298).
                 let has_waited_too_long =
                     !service.waits_for.is_empty() && service.why_not_running().is_some();
                 if finding.needs_action() && !has_waited_too_long {
@@ -271,7 +272,8 @@ impl Assessment<'_> {
             return Some(Finding::risk(Code::ServiceDown, message, advice));
         };
 
-        // Between two slow failures, the log of the last one has the cause.
+        // While the service runs between two slow failures, point to the node of the last failure,
+        // whose log has the cause.
         let place = match &service.keeps_failing {
             Some(last) if service.why_not_running().is_none() => &last.node,
             Some(_) | None => place,

@@ -86,7 +86,7 @@ impl StateDir {
     pub fn check_owner_if_there(path: &Path) -> Result<(), Failure> {
         match rustix::fs::stat(path) {
             Ok(found) => check_owner(path, found.st_uid),
-            // Opening or creating the directory reports this.
+            // The error is reported later, when the directory is opened or created.
             Err(_) => Ok(()),
         }
     }

@@ -24,7 +24,6 @@ pub(super) const SILENCE_MAX_S: u64 = 5;
 /// The primary pings its replicas through the stream, by default every 10 s. Every write is longer.
 const PING_BYTES: u64 = 14;
 
-/// What the primary reports about its replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ReplicaLinks {
     /// How many links have begun since the server's start. This reveals a replica that has returned
@@ -35,7 +34,7 @@ pub(crate) struct ReplicaLinks {
     pub(crate) live: usize,
 }
 
-/// One look at the primary's replication stream.
+/// The state of the primary's replication stream, from one reply to INFO.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Stream {
     pub(crate) offset: u64,
@@ -52,15 +51,16 @@ struct Arrears {
     since: u64,
 }
 
-/// What the looks at the primary have shown since its promotion.
+/// What the probes have learned about the primary's replicas since its promotion.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AbsenceWatch {
     last: Stream,
-    /// The offset at the last look that found a write.
+    /// The primary's offset when a probe last found a new write.
     written: u64,
     /// The offset that all replicas are known to have.
     confirmed: u64,
-    /// The offset when the links last changed. A replica that has left cannot be further.
+    /// The primary's offset when a replica last connected or left. A replica that has left has no
+    /// later write.
     offset_at_change: u64,
     /// The most live links that were seen. A replica outside the cluster must not stand in for a
     /// missing one.
@@ -92,7 +92,8 @@ impl AbsenceWatch {
         Ok(result)
     }
 
-    /// Records a look at a primary that should have `replicas`, and returns whether filler is due.
+    /// Records the state of a primary that should have this many `replicas`. Returns whether it is
+    /// time to add filler to the stream, which makes the absent replicas outdated.
     pub(crate) fn observe(&mut self, stream: Stream, replicas: usize, now: u64) -> bool {
         if !matches!(stream.offset.wrapping_sub(self.last.offset), 0 | PING_BYTES) {
             self.written = stream.offset;

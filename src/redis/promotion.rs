@@ -84,7 +84,8 @@ pub(crate) fn decide(
         have_all_answered
             && copies().chain([own]).all(|it| copy.compare(it).is_some_and(Ordering::is_ge))
     };
-    // Only the lag limits hold back a server that has had a link.
+    // Another server that has had a link to a primary is promoted without this comparison. If it is
+    // not the newest, only the lag limits can keep its node from being elected.
     let needs_lag_limits = copies().any(|it| !it.info.awaits_first_link && !is_newest(it));
 
     let withholds_position = match obstacle {

@@ -28,7 +28,8 @@ const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
 /// would never become outdated.
 const KEEP_BACKLOG: &[&str] = &["CONFIG", "SET", "repl-backlog-ttl", "0"];
 const FILLER_CHANNEL: &str = "quorate:filler";
-/// Each message fits into the send buffer of a socket. Their headers take the filler beyond the limit.
+/// The size of one filler message, which fits into the send buffer of a socket. Together with their
+/// headers, the messages exceed `LAG_LIMIT`.
 const FILLER_MESSAGE_BYTES: usize = 4096;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,7 +59,8 @@ pub struct Recipe<'a> {
     node: String,
     /// The file that has the mark, from the promotion to the demotion.
     mark_file: PathBuf,
-    /// The file that has the `AbsenceWatch`, for the same time.
+    /// The file that has the `AbsenceWatch`. It exists only while the server is the promoted
+    /// primary.
     absence_file: PathBuf,
 }
 

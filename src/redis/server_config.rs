@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// The arguments of REPLICAOF for an address at which nothing listens.
 pub(super) const NOWHERE: [&str; 2] = ["127.0.0.1", "1"];
 const PORT_DEFAULT: u16 = 6379;
-/// Ends a cycle of includes.
+/// The maximum number of files that are read, so that a cycle of includes ends.
 const FILES_MAX: usize = 200;
 
 #[derive(Default)]

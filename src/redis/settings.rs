@@ -31,7 +31,6 @@ type Variables = BTreeMap<String, String>;
 pub struct RedisSettings {
     /// The hosts of all servers, including this machine's.
     pub(crate) servers: Vec<String>,
-    /// The path of the settings file.
     path: String,
     /// The path of the server's configuration.
     pub(super) config_path: String,
@@ -46,7 +45,7 @@ impl RedisSettings {
         let variables = read_variables(path).map_err(|why| format!("cannot read {file}: {why}"))?;
         let variable = |name| variables.get(name).map(String::as_str).filter(|it| !it.is_empty());
 
-        // Messages quote these two values.
+        // Error messages quote these two values, so they must not contain a password.
         for name in ["servers", "config"] {
             if variable(name).is_some_and(|value| value.contains("CLI_AUTH=")) {
                 return Err(format!(

@@ -197,7 +197,6 @@ pub fn refuse_main_file(directory: &Path) -> Result<(), String> {
     ))
 }
 
-/// Returns the definitions of all services.
 pub(super) fn load(sources: &ServiceSources) -> Result<Definitions, String> {
     load_with_texts(sources, &mut Texts::new())
 }

@@ -124,7 +124,6 @@ pub enum StartedBy {
     DaemonWithProgram(Pid),
 }
 
-/// Returns the state directory of a runner that the daemon with these `paths` starts.
 pub fn directory_of_child(paths: &Paths) -> PathBuf {
     paths.state_dir.path.join("services")
 }

@@ -29,7 +29,7 @@ pub(super) const REHEARSE: &str = "rehearse";
 /// The variable that carries a `ProgramSetup` to the helper, as JSON. In this form, a variable such
 /// as `LD_PRELOAD` has no effect on quorate's own processes, and `ps` does not show it.
 const SETUP_VARIABLE: &str = "QUORATE_PROGRAM_SETUP";
-/// What error messages advise to correct.
+/// How error messages name the place where the user has to correct a setting.
 const DEFINITION: &str = "the service file or command line";
 /// The maximum number of warnings about one `env_file`.
 const WARNINGS_MAX: usize = 10;

@@ -33,9 +33,7 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
 pub const STOPPED_KEY: &str = "stopped_services";
 /// The name by which a command of a service file runs quorate itself, wherever it is installed.
 pub const OWN_PROGRAM: &str = "quorate";
-/// The highest value of `stop`.
 pub const STOP_MAX: Duration = hours(1);
-/// The maximum number of addresses of one service.
 pub const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;

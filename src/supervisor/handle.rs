@@ -43,7 +43,8 @@ pub struct RunSpec {
     /// earlier.
     pub grace: Option<Duration>,
     pub stop_request: StopRequest,
-    /// The shortest run after which an exit with 0 is planned, so that helpers get time to follow.
+    /// The shortest run after which an exit with code 0 counts as planned. After such an exit, the
+    /// program's other processes get time to finish.
     pub planned_exit_after: Duration,
     /// The process group that CMD joins in order to stay in the foreground of a terminal.
     pub group: Option<i32>,
@@ -318,7 +319,6 @@ impl Leftovers {
     }
 }
 
-/// Returns the command that starts the supervisor of `cmd`.
 #[expect(clippy::disallowed_methods, reason = "the run supervisor is started here only")]
 fn command(
     cmd: &[OsString],

@@ -18,7 +18,6 @@ use crate::procfs;
 const ROUNDS_MAX: usize = 32;
 /// The maximum number of processes that a message names.
 const NAMED_MAX: usize = 3;
-/// The programs that run a command as another user.
 const USER_SWITCHERS: [&str; 3] = ["sudo", "doas", "su"];
 
 /// A process that can be signalled.

@@ -79,7 +79,6 @@ impl Prover {
 #[derive(Clone)]
 pub struct FoundingSecret {
     key: hmac::Key,
-    /// The length of the secret in bytes.
     length: usize,
 }
 
@@ -95,7 +94,6 @@ impl FoundingSecret {
         Self { key: hmac::Key::new(hmac::HMAC_SHA256, bytes), length: bytes.len() }
     }
 
-    /// Returns whether this secret is a part of `text`.
     pub fn is_in(&self, text: &str) -> bool {
         let own = self.derive::<32>(b"");
         text.as_bytes().windows(self.length).any(|part| Self::of(part).derive(b"") == own)

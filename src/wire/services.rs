@@ -432,7 +432,6 @@ pub enum ServiceProblem {
 }
 
 impl ServiceNodeReport {
-    /// Returns whether the node's command line defines the service.
     pub fn is_from_command_line(&self) -> bool {
         is_command_line(self.digest.as_ref())
     }
@@ -463,7 +462,6 @@ impl ServiceReport {
         })
     }
 
-    /// Returns the name of the service's state, as shown to users.
     pub fn state_word(&self) -> &'static str {
         if !self.waits_for.is_empty() {
             return "waiting";

@@ -23,7 +23,8 @@ pub fn is_possible_in(value: &str) -> bool {
         return is_long(value);
     }
 
-    // Base64 has slashes too, so they separate parts only in a path or beside a dot.
+    // A slash may be a character of Base64. So split at slashes only if the value is a path or has
+    // a dot, which Base64 lacks.
     let has_slashes = value.starts_with('/') || value.contains('.');
     value.split(|it| matches!(it, '.' | ':') || (it == '/' && has_slashes)).any(is_long)
 }

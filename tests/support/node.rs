@@ -214,7 +214,6 @@ impl Node {
         self.await_exit()
     }
 
-    /// Waits for the daemon to exit, and returns its exit code.
     pub(crate) fn await_exit(&mut self) -> i32 {
         self.daemon.take().expect("its daemon runs").wait()
     }

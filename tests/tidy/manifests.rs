@@ -4,7 +4,6 @@ use std::fs;
 
 use super::source::root;
 
-/// The lines that only the restricted manifest has.
 const RESTRICTIONS: [&str; 8] = [
     "runAsNonRoot: true",
     "runAsUser: 1000",

@@ -324,7 +324,7 @@ fn is_resolved(incident: &Incident, config: &MonitorConfig, roster: &Roster) -> 
     Absence { nodes, is_recent }.is_conclusive(config, roster)
 }
 
-/// The absence of a finding that the contacts were alerted to.
+/// A finding that caused an alert, and that no voter reports at present.
 struct Absence<'a> {
     /// The nodes that had the problem.
     nodes: Vec<&'a str>,
@@ -353,9 +353,10 @@ impl Absence<'_> {
         !is_wait_over && keeps(MonitorRule::EveryVoterIsAwaited)
     }
 
-    /// Returns whether either the finding or the reports of `voter` have been absent for
-    /// `AWAITED_MAX`. The first limits the wait for a voter that keeps reconnecting. The second
-    /// keeps a voter that is long gone from delaying each recovery.
+    /// Returns whether this node has waited long enough for the reports of `voter`. That is so if
+    /// the finding has been absent for `AWAITED_MAX`, which limits the wait for a voter that keeps
+    /// reconnecting. It is also so if the voter has sent no report for that long, so that a voter
+    /// that is long gone does not delay every recovery.
     fn has_waited_for(&self, voter: &str, roster: &Roster) -> bool {
         let times = &roster.findings;
 

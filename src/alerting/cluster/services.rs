@@ -129,7 +129,8 @@ impl TrackedService {
 
         let mut since = if self.is_same_period(&next) { self.since } else { now };
 
-        // Slow failures end with a run of a minute, which has begun before this sample (R305).
+        // An outage from slow failures ends only after a run of a minute, so the service was
+        // already up a minute before this sample (R305).
         if matches!(self.sample.cause, OutageCause::SlowFailure { .. })
             && next.condition == ServiceCondition::Running
         {

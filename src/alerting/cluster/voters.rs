@@ -408,7 +408,8 @@ impl VoterTracker {
         incident.ended = Some(now.wall);
 
         if loss.is_some() {
-            // A loss remains, so neither planned work nor a contact's `after` makes it irrelevant.
+            // Lost data does not come back, so the alert is sent even during planned work, and
+            // without the delay of a contact's `after`.
             for name in config.watch.notify.iter().filter(|it| config.active_contact(it).is_some())
             {
                 incident.add_recipient(name, now.wall);

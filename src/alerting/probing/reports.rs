@@ -281,8 +281,8 @@ impl ReportTable {
         self.of(check).iter().find(|report| report.node == *node)
     }
 
-    /// Returns the reports of the nodes that have last reached the target of a check at an address
-    /// of their own.
+    /// Returns the reports of the nodes that host the target of `check`: those that last reached it
+    /// at one of their own addresses.
     pub(crate) fn of_hosts(&self, check: &str) -> impl Iterator<Item = &NodeReport> + use<'_> {
         self.of(check).iter().filter(|report| report.observation.result.is_own_address)
     }

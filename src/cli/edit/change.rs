@@ -286,7 +286,8 @@ impl PendingChange<'_> {
             console.note(&format!("note: {effect}"));
         }
 
-        // These commands replace an override. The others end one only if that is their purpose.
+        // These commands set a new override in place of the old one, so the user is warned if the
+        // old one lasted longer. Other commands end an override only when asked to.
         if matches!(
             self.change,
             Change::MaintenanceOn(_) | Change::Suspend(_) | Change::Standby(..)

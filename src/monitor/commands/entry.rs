@@ -490,7 +490,6 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
     (*key == "name").then_some(name)
 }
 
-/// Prints a warning if the probes of the check `name` can harm its target.
 fn warn_of_port(settings: &Monitoring, name: &str, console: &mut Console<'_>) {
     if let Some(check) = settings.check(name)
         && check.kind() == "tcp"

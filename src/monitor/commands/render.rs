@@ -296,7 +296,6 @@ fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
     table.text()
 }
 
-/// Renders a table of the probes that failed and were repeated.
 fn failed_tries(tries: &[RecentProbeReport], style: Style) -> String {
     let mut table = TextTable::new(&["node", "failed try", "latency", "result"], style);
     for RecentProbeReport { time, node, reason, latency_us, .. } in tries {

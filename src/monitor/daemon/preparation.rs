@@ -44,7 +44,7 @@ pub(super) struct DeliveryPreparation {
     /// When to next read the contacts' secret files and resolve their host names. `None` while that
     /// is in progress.
     due: Option<Deadline>,
-    /// The hosts that alerts needed at the last preparation.
+    /// The hosts of the contacts, whose names were looked up most recently.
     hosts: Vec<String>,
     file: PathBuf,
     /// The resolved addresses as they are currently saved in `file`.

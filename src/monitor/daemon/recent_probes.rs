@@ -26,7 +26,6 @@ pub(super) struct RecentProbes {
     checks: BTreeMap<Name, Vec<NodeResults>>,
 }
 
-/// The two lists that are kept for a check.
 #[derive(Clone, Copy)]
 pub(super) enum ProbeList {
     Confirmed,
@@ -64,7 +63,6 @@ impl RecentProbes {
         }
     }
 
-    /// Adds a failed try of the check `name` on this `node`.
     pub(super) fn add_own_try(&mut self, name: &Name, node: &Name, failed: &FailedTry) {
         let list = &mut self.results_of(name, node).failed_tries;
         prepend(list, failed.probed, ProbeOutcome::Down, &failed.reason, failed.latency_us);

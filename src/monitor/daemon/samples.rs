@@ -237,8 +237,9 @@ fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
         return TRIAL_WITHIN;
     }
 
-    // If the service fails slowly on the next master too, the alert about that outage covers the
-    // former master (R305). A trial is longer than the failed run, unless that took a minute.
+    // If the service fails slowly on the next master too, the alert about that outage also covers
+    // the former master (R305). So delay this alert until the next master has had time to fail in
+    // the same way.
     let trial_ms = service_on_node(status, finding).and_then(|it| it.trial_ms);
     match trial_ms {
         Some(trial_ms) if finding.is(Code::StartFailed) => {

@@ -62,7 +62,8 @@ impl Control {
             if let Some(services) = &self.services {
                 services.ping();
             }
-            // Only a restart ends these two findings, so they are no reason to look more often.
+            // These two findings last until the daemon restarts, so they are no reason to assess
+            // the node more often.
             let had_findings = last_report
                 .findings
                 .iter()

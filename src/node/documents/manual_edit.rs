@@ -444,7 +444,8 @@ impl ManualEdits {
         match why {
             // No master has seen the edit yet, so retry without a time limit.
             Rejection::NotMaster { .. } => true,
-            // An earlier lease ends by itself, but may last longer than the limit below (R304).
+            // Keep waiting while the voters cannot change because of an earlier lease. That lease
+            // ends by itself, but may outlast the time limit below (R304).
             Rejection::Members(ChangeRefusal::NotCaughtUp { lease_shortfall: Some(_), .. }) => {
                 let path = self.path.display();
                 repeated(Level::Info, format!("the manual edit of {path} waits: {EARLIER_LEASE}"));

@@ -115,7 +115,6 @@ impl LogLevels {
     }
 }
 
-/// Returns the info level for a line that is of interest, and the debug level for any other.
 pub(crate) fn info_if(is_of_interest: bool) -> Level {
     if is_of_interest { Level::Info } else { Level::Debug }
 }

@@ -32,7 +32,6 @@ pub(crate) fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
     full.or_else(|| Byline::new(&format!("quorate: {node}"), at_ms))
 }
 
-/// Returns whether `byline` is from `of_daemon`.
 pub(crate) fn is_daemon(byline: &Byline) -> bool {
     byline.author().starts_with("quorate: ")
 }

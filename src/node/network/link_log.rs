@@ -51,7 +51,6 @@ impl LinkLog {
         self.has_left
     }
 
-    /// Records that the peer has ended its session with this node cleanly.
     pub(crate) fn note_clean_close(&mut self) {
         self.has_left = true;
         self.may_be_absent_until = Deadline::after(RETURN_WITHIN);

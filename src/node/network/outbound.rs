@@ -155,7 +155,8 @@ pub(crate) fn on_disconnected(
             shared.log_peer(level, peer, &message);
             link.cut();
         }
-        // The peer concludes from this alert that the silence that follows is no fault.
+        // The `close_notify` tells the peer that this node stops on purpose, so the peer logs no
+        // warning.
         None => connection.session.send_close_notify(),
     }
 

@@ -263,7 +263,6 @@ impl Session {
         wait(&*self.socket, Interest::Ending, deadline)
     }
 
-    /// Returns whether the other side has sent a TLS `close_notify` alert.
     pub(crate) fn has_close_notify(&mut self) -> bool {
         self.tls.process_new_packets().is_ok_and(|state| state.peer_has_closed())
     }

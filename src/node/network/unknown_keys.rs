@@ -13,7 +13,6 @@ use quorate_system::thread::lock;
 
 use crate::events::transient::SETTLE_WITHIN;
 
-/// The maximum number of refusals that wait to be logged.
 const WAITING_MAX: usize = 64;
 
 /// A connection that was refused because the client's key is not in cluster.yaml.

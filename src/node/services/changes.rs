@@ -11,7 +11,8 @@ use crate::events::DaemonEvent;
 pub(super) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<DaemonEvent> {
     let mut events = changed_definitions(old, new);
 
-    // A node has events about its own services, and a change of master explains the first start.
+    // Skip this node, which has its own events about its services. Also skip a node that was not
+    // master before, because the change of master has its own event.
     for (node, now) in new.nodes.iter().filter(|(node, _)| *node != me) {
         let Some(before) = old.nodes.get(node).filter(|it| it.term != 0) else { continue };
         for (name, service) in &now.services {

@@ -35,7 +35,6 @@ const INHERITED: [&str; 2] = ["JOURNAL_STREAM", "SSL_CERT_FILE"];
 const START_EVERY: Duration = Duration::from_secs(1);
 /// The interval at which the daemon checks on a service runner that has not connected yet.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// The interval at which the daemon checks on a service runner that it has told to exit.
 const CHECK_EXIT_EVERY: Duration = Duration::from_millis(2);
 
 /// Returns whether the init system starts the service runner, so that the daemon must not.

@@ -571,7 +571,6 @@ impl Services {
         }
     }
 
-    /// Returns whether this node is a voter, or has joined and waits to become one.
     fn is_voter_or_joining(&self) -> bool {
         let committed = self.driver.committed();
         let name = self.driver.name();

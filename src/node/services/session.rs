@@ -325,7 +325,6 @@ pub(crate) fn is_privileged(client: Credentials) -> bool {
     client.user == 0 || client.user == rustix::process::geteuid().as_raw()
 }
 
-/// Returns whether `client` is a child of this process.
 fn is_child(client: Credentials) -> bool {
     let process = client.pid.and_then(|pid| Process::read(pid).ok().flatten());
     process.is_some_and(|it| it.parent == std::process::id().cast_signed())

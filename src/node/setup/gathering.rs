@@ -45,7 +45,8 @@ enum RoundResult {
     Join(String),
     /// This node has to wait, for this reason.
     Wait(String),
-    /// This node has to wait until an operator has corrected this mistake.
+    /// The node cannot continue until an operator has corrected the mistake that this message
+    /// describes.
     Mistake(String),
 }
 

@@ -75,7 +75,6 @@ impl ServeFlags {
         message
     }
 
-    /// Sets `key` of `settings` to the value of `flag`, if the flag has one.
     pub(crate) fn apply(
         &self,
         flag: &str,
@@ -153,7 +152,7 @@ impl ServeFlags {
         })
     }
 
-    /// Returns what `shared_top` of the node.yaml that a first start writes will be.
+    /// Returns the `shared_top` of the node.yaml that a first start would write.
     pub(crate) fn shared_top(&self) -> Result<SharedTop, Failure> {
         let mut settings = NodeSettings::new(NodeId::new("new").expect("the name is valid"));
         self.apply("may-move", "may_move", &mut settings)?;

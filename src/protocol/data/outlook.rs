@@ -218,7 +218,8 @@ pub struct KnownLoss(pub u64);
 
 impl fmt::Display for KnownLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A difference between two epochs is no amount of data.
+        // A new epoch raises the position by a huge step that stands for no data, so no number is
+        // shown.
         let distance = if self.0 > GROWTH_MAX { "far" } else { &format!("at least {}", self.0) };
         write!(
             f,

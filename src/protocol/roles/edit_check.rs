@@ -71,7 +71,6 @@ pub(crate) fn validate(
     next_version(master_context, state, edited)
 }
 
-/// Checks that the master can accept any edit now (R19).
 pub(crate) fn check_readiness(
     master_context: &MasterContext<'_>,
     state: &NodeState,

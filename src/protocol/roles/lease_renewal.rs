@@ -276,7 +276,6 @@ impl LeaseRenewal {
         is_over
     }
 
-    /// Returns the send time of the newest heartbeat.
     pub(crate) fn last_sent_at(&self) -> Option<Moment> {
         self.sent.back().map(|sent| sent.at)
     }

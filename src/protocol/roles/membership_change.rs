@@ -59,7 +59,6 @@ pub(crate) fn check(
     if have < need { Err(ChangeRefusal::NoMajority { have, need }) } else { Ok(()) }
 }
 
-/// Returns the voters that are added or removed if the membership changes from `before` to `after`.
 pub(crate) fn changed_voters<'a>(
     before: &'a Membership,
     after: &'a Membership,

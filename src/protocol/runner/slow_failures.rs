@@ -22,7 +22,6 @@ const FAILURES_ON_ONE_NODE_MAX: u32 = 3;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SlowFailures {
     pub count: u32,
-    /// The error message of the last one.
     pub reason: String,
 }
 

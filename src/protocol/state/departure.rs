@@ -32,7 +32,6 @@ pub(crate) struct Departure {
     /// afterwards. Such a node is called a *holder*. This is a property of the node, and is true
     /// even before it first becomes master and is listed in the cluster's replicated state.
     pub(crate) is_holder: bool,
-    /// Whether this node has the program of `quorate serve -- CMD`.
     pub(crate) has_main_program: bool,
     /// When this node told the master that it is about to exit. This stays `None` if the daemon
     /// only restarts.
@@ -43,7 +42,6 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    /// Whether this node, as master, needs a majority while it stops.
     pub(crate) fn needs_majority(&self) -> bool {
         self.is_holder || self.has_main_program
     }

@@ -246,7 +246,6 @@ impl TestCluster {
         self.world.put_to_sleep(node, SleepState::Paused);
     }
 
-    /// Makes the `quorate run` of `node` hang, so that its supervisor keeps its present deadline.
     pub(crate) fn hang_client(&mut self, node: usize) {
         self.world.hang_client(node);
     }

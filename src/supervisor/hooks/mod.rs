@@ -687,8 +687,8 @@ impl<'a> HookSupervisor<'a> {
 
         match Run::begin(spec, until, self.base.score.as_deref()) {
             Ok(mut run) => {
-                // Only work for the master role must end if this process dies. The children of a
-                // cleanup had better finish theirs.
+                // A hook that acts as master must die with this supervisor. The children of a
+                // cleanup hook may finish their work.
                 if !self.is_in_stage(Stage::Armed) {
                     run.spare_group();
                 }

@@ -116,8 +116,9 @@ fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
     let mut noticed = state.unreachable_since.or(state.changes.last().copied())?;
     let failures = votes.ballot.reports.iter().map(|report| report.observation.since);
 
-    // The node that hosts the target outvotes the others until their first probe after
-    // `UNSERVED_AFTER` (M31). Deduct that wait, which began with the failure of the last node.
+    // A node that hosts the target outvotes the others until they probe again after
+    // `UNSERVED_AFTER` (M31). Date the outage from the failure of the last other node, and not from
+    // the end of that wait.
     if votes.ballot.host.is_some()
         && let Some(latest) = failures.clone().max()
         && keeps(MonitorRule::OutvotedFailureCounts)

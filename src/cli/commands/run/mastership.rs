@@ -73,7 +73,6 @@ enum CommandEnd {
 }
 
 impl CommandEnd {
-    /// Returns why this end is a failure of the program, if it is one.
     fn failure(&self) -> Option<String> {
         match self {
             Self::Exited { code: 0, leaves: false } => None,

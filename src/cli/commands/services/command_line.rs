@@ -42,13 +42,11 @@ pub(crate) fn status_without_file(paths: &Paths, name: &str) -> Option<StatusRep
     (defines(&status, name) && !file_of(paths, name).exists()).then_some(status)
 }
 
-/// Returns the failure of a command that would change the service.
 pub(crate) fn refusal_to_change() -> Failure {
     let remedy = "To change it, restart each daemon with other keys or another CMD";
     unchanged(Exit::No, &format!("{EXPLANATION}. {remedy}"))
 }
 
-/// Returns the failure of a command that would remove the service.
 pub(super) fn refusal_to_remove() -> Failure {
     let remedy = "To remove it, restart every voter without `-- CMD`. To stop it at once, run \
                   quorate service stop main";

@@ -21,7 +21,6 @@ use crate::edit::lock::EditLock;
 use crate::terminal::console::Console;
 use crate::{init_service, input};
 
-/// How long a command waits for the lock on the service files.
 const LOCKED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Whether a service file still had the text on which a change is based.

@@ -59,7 +59,6 @@ struct WaitingNode {
 }
 
 impl WaitingRoom {
-    /// Listens for peers as `settings` say, and for commands on the control socket.
     pub(super) fn open(
         paths: &Paths,
         settings: &NodeSettings,

@@ -191,7 +191,8 @@ impl ServiceRun {
         }
 
         let is_quiet = self.quiet_minute_end().is_some_and(|end| now.may_have_reached(end));
-        // `works_since` outlasts a failure during maintenance, which is recorded only afterwards.
+        // During maintenance, `works_since` is still set after a failure, so also check that the
+        // service works now.
         self.has_worked_for_a_minute = is_quiet && self.is_master() && self.works();
         if is_quiet {
             self.slow_failures = None;

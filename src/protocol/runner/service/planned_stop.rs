@@ -83,7 +83,8 @@ impl ServiceRun {
 
     /// Times the wait of a service that has stopped, while mastership has yet to end (R298).
     pub(super) fn time_wait(&mut self, round: &Round<'_>) {
-        // A service with only `health` or `backup` has nothing on the master that a client misses.
+        // The wait is an outage only for a service that provides something on the master. A service
+        // with only `health` or `backup` does not.
         let is_missed = self
             .definition
             .as_ref()

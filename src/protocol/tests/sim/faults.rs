@@ -172,14 +172,15 @@ pub(crate) enum Undo {
     PutBack(usize),
     /// Cuts these links for the given duration.
     CutFor(Vec<(usize, usize)>, Duration),
-    /// Makes the `quorate run` of this node hang for the given duration.
     HangClientFor(usize, Duration),
-    /// Lets the hung `quorate run` of this node continue.
     ResumeClient(usize),
     /// Proposes the shortest timing of the plan on this node.
     ShortenTiming(usize),
     /// Proposes on `editor` that `voter` becomes an observer.
-    Demote { editor: usize, voter: usize },
+    Demote {
+        editor: usize,
+        voter: usize,
+    },
 }
 
 impl World {

@@ -10,13 +10,11 @@ use crate::effects::ActivityOrder;
 use crate::timing::Timing;
 
 impl World {
-    /// Makes the client on `node` hang until `resume_client` is called.
     pub(crate) fn hang_client(&mut self, node: usize) {
         self.trace.note(self.now, format_args!("the client of {} hangs", configs::name(node)));
         self.machines[node].delayed_orders.get_or_insert_default();
     }
 
-    /// Lets a hung client on `node` continue.
     pub(crate) fn resume_client(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         let Some(mut orders) = machine.delayed_orders.take() else { return };

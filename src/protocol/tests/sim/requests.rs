@@ -96,7 +96,6 @@ impl World {
         self.propose(node, revision, &seats, settings);
     }
 
-    /// Proposes at `node` the settings of the plan that have the shortest timing.
     pub(crate) fn shorten_timing(&mut self, node: usize) {
         let Some(running) = self.machines[node].node.as_ref() else { return };
         let seats = configs::seats(running.committed(), self.plan.size);
@@ -105,7 +104,6 @@ impl World {
         self.propose(node, running.committed().revision, &seats, settings);
     }
 
-    /// Proposes at `editor` that `voter` becomes an observer.
     pub(crate) fn demote(&mut self, editor: usize, voter: usize) {
         let Some(running) = self.machines[editor].node.as_ref() else { return };
         let mut seats = configs::seats(running.committed(), self.plan.size);

@@ -88,7 +88,6 @@ impl SecretPath {
         Ok(resolved)
     }
 
-    /// Opens the file for reading.
     pub fn open(&self) -> io::Result<File> {
         let ([.., directory, _], Some(name)) = (&self.entries[..], self.path.file_name()) else {
             return Err(Errno::ISDIR.into());

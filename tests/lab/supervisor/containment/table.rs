@@ -136,7 +136,6 @@ pub(super) enum Failure {
     NoMemory,
     /// These processes get SIGKILL at the same time.
     Kill(&'static [Victim]),
-    /// All four processes get SIGKILL at the same time, and the daemon is not restarted.
     KillWithoutRestart,
     /// These processes get SIGSTOP.
     Freeze(&'static [Victim]),

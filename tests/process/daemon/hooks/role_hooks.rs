@@ -338,7 +338,8 @@ fn a_hook_supervisor_that_waits_for_the_lock_reports_the_pid_of_the_holder() {
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
 
     hooked.cluster.start();
-    // The peers get this message, so it has the holder's name instead of its command line.
+    // The peers get this message, so it has the name of the lock's owner instead of its command
+    // line.
     let name = fs::read_to_string("/proc/self/comm").unwrap();
     let holder = format!("process {} ({})", std::process::id(), name.trim_end());
     let expected = format!("hooks: hooks.lock is held by {holder}");

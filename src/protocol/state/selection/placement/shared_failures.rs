@@ -56,8 +56,9 @@ enum Evidence {
     Disproved,
     /// The service has failed on this node during the current outage.
     FailedHere {
-        /// The masters on which a recovery excuses this node. The service has failed on the first of
-        /// them since its first failure here, and on the others at some time in the outage.
+        /// The other masters on which the service has failed too. If it recovers on one of them,
+        /// the fault was shared, and this node's failure is excused. The first of them failed after
+        /// this node did, and the others at any time in the outage.
         other_masters: BTreeSet<NodeId>,
         /// The last time at which the service was down, or its state was unknown.
         last_doubt: Moment,

@@ -78,7 +78,6 @@ impl Scene {
         }
     }
 
-    /// Changes the worker's service file on the first master.
     fn edit_worker(&mut self, change: impl FnOnce(&mut Definition)) {
         let host = &mut self.world.hosts[self.first];
         change(host.runner_files.services.get_mut("web").unwrap());

@@ -358,12 +358,10 @@ impl Daemon {
         self.propose(&document, files, bus);
     }
 
-    /// Returns the committed cluster.yaml.
     pub(super) fn committed(&self) -> &Document {
         self.node.committed()
     }
 
-    /// Proposes `document` as the next revision of cluster.yaml.
     pub(super) fn propose(&mut self, document: &Document, files: &mut DaemonFiles, bus: &mut Bus) {
         // Carry over the attachment of cluster.yaml, which lists the nodes that may still hold
         // resources.
