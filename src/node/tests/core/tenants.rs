@@ -145,7 +145,8 @@ fn tenants_get_the_lease_only_after_the_activation_gate_opens() {
     );
 }
 
-/// Promises: P1 R30
+/// Promises: P1
+/// R30
 #[test]
 fn tenants_wait_for_both_gates_but_the_watchdog_phase_depends_only_on_its_own() {
     let mut tenants = TenantsWithMailboxes::default();
@@ -309,7 +310,8 @@ fn the_number_of_tenants_is_limited_and_a_slot_is_freed_at_the_kill_deadline() {
     assert!(tenants.join(at(1_600), KILL_TIME).is_some());
 }
 
-/// Promises: P6 R32
+/// Promises: P6
+/// R32
 #[test]
 fn tenants_may_not_continue_in_a_term_after_the_stop_order() {
     let (mut tenants, id, mailbox) = acting();
