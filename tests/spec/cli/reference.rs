@@ -29,8 +29,8 @@ const SHARED_FLAGS: &[Flag] = &[DRY_RUN, WAIT, JSON];
 
 /// The paragraph above the table of `SHARED_FLAGS`.
 const ABOUT_SHARED_FLAGS: &str = "\
-A command has these flags if its usage lists them. Its own table explains one of them only if the \
-flag has another meaning or default there.";
+A command has these flags if its usage lists them. Its other flags are in its own table, which also \
+has one of these if the flag has another meaning or default there.";
 
 /// Wraps `text` to the line width of the Markdown page.
 fn prose(text: &str) -> String {
@@ -62,7 +62,10 @@ fn is_shared(flag: &Flag) -> bool {
 /// Renders the Markdown section of one command: summary, examples, usage, description, flags and
 /// exit codes.
 fn command_section(command: &CommandSpec) -> String {
-    let usage = command.usage();
+    // The table below has the command's own flags, so the usage repeats only the required ones.
+    let in_usage = command.flags.iter().filter(|flag| flag.required || is_shared(flag));
+    let flags = in_usage.map(|flag| Flag { ..*flag }).collect::<Vec<_>>().leak();
+    let usage = CommandSpec { flags, ..*command }.usage();
     let mut text = format!(
         "\n### `{}`\n\n{}\n\n```text\n{}\n\n{usage}\n```\n",
         command.name,
