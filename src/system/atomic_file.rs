@@ -1,6 +1,5 @@
 //! Replaces small files atomically: afterwards either the new file is complete and on disk, or the
-//! old file is unchanged. The state file has stricter requirements; see the daemon's
-//! `storage::state_dir`.
+//! old file is unchanged. The state file has stricter requirements; see the crate `disk`.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, Permissions};

@@ -122,7 +122,7 @@ pub enum Request {
     /// number of `Response::Event`, and then `Response::EndOfHistory`.
     History {},
     /// Requests permission to run a program while this node is the active master. See
-    /// `wire::run_session`.
+    /// `run_session`.
     ///
     /// If the node is not the active master yet, the first response is `Response::NotMaster`. The
     /// stream stays open, and the daemon sends `Granted`, `Extended` and `Stop` on it as the

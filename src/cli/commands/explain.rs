@@ -1,6 +1,6 @@
 //! `quorate explain CODE` prints the meaning of a code and advice on it, from the table in
-//! `wire::codes`. `quorate explain who` asks the daemon in which order the nodes would become
-//! master.
+//! `quorate_wire::codes`. `quorate explain who` asks the daemon in which order the nodes would
+//! become master.
 
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::nearest;

@@ -451,7 +451,7 @@ fn a_record_that_is_padded_with_spaces_decodes_to_the_same_record() {
     assert_eq!(unpadded, plain, "a much larger file is truncated instead");
 }
 
-/// R4, F48, F61: checks the table of write errors in `storage::write_error`. `DiskVerdict::Refused`
+/// R4, F48, F61: checks the table of errors in `quorate_disk::write_error`. `DiskVerdict::Refused`
 /// means a temporary failure, after which the write may be retried.
 #[test]
 fn the_failed_step_and_its_errno_decide_whether_a_write_may_be_retried() {
