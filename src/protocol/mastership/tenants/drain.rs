@@ -13,8 +13,8 @@
 //!
 //! `confirm` calls `update_draining` too, because the end of one tenant may let the next one stop.
 //!
-//! The comments on `Tenants`, `LeaseOwner` and `Drain` in the parent module list the methods that
-//! write each field.
+//! The comments on `Tenants`, `Tenant` and `Drain` in the parent module list the methods that write
+//! each field.
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{
-    Drain, Draining, LeaseOwner, LeaseSpan, LeaseUpdate, StopTime, Stopping, TenantId, TenantLink,
+    Drain, Draining, LeaseSpan, LeaseUpdate, StopTime, Stopping, Tenant, TenantId, TenantLink,
     Tenants,
 };
 use crate::data::effects::StopLimit;
@@ -104,7 +104,7 @@ impl Tenants {
     ///
     /// Services and hooks are exempt from the limit. A cleanup that is cut short counts as failed,
     /// and a failed cleanup would keep mastership on this node (R179).
-    fn time_limit(&self, tenant: &LeaseOwner, limit: Option<StopLimit>, now: Moment) -> Duration {
+    fn time_limit(&self, tenant: &Tenant, limit: Option<StopLimit>, now: Moment) -> Duration {
         let is_exempt =
             matches!(tenant.stop_time, Some(StopTime::Services(_) | StopTime::Hooks(_)))
                 && self.keeps(Rule::ServicesStopInFull);
@@ -126,7 +126,7 @@ impl Tenants {
         // Hooks wait for slow programs and services, except after a fault.
         let default_stop = drain.stop;
         let has_slow_tenant =
-            self.acting().filter_map(LeaseOwner::program_grace).any(|grace| grace > default_stop);
+            self.acting().filter_map(Tenant::program_grace).any(|grace| grace > default_stop);
         let do_hooks_wait = has_slow_tenant && !drain.is_fault;
 
         for (id, tenant) in &mut self.tenants {
@@ -170,7 +170,7 @@ impl Tenants {
     /// Ends the wait for jobs once they have finished or their grace period has expired. The other
     /// tenants may then begin to stop.
     fn end_wait_for_jobs(&mut self, now: Moment) {
-        let has_jobs = self.acting().any(LeaseOwner::is_awaited_job);
+        let has_jobs = self.acting().any(Tenant::is_awaited_job);
         if let Some(Stopping { drain: Some(drain), .. }) = &mut self.stopping
             && drain.awaits_jobs
             && (!has_jobs || now.may_have_reached(drain.jobs_end))
@@ -211,14 +211,14 @@ impl Tenants {
     /// Returns the longest grace period of the jobs that run on this node or are about to, or
     /// `None` if there is no job.
     pub fn job_wait(&self) -> Option<Duration> {
-        self.acting().filter_map(LeaseOwner::job_grace).max()
+        self.acting().filter_map(Tenant::job_grace).max()
     }
 
     /// Returns the longest `--grace` of the programs that run under `quorate run`, apart from jobs.
     pub fn program_wait(&self) -> Option<Duration> {
         let programs =
             self.acting().filter(|it| matches!(it.stop_time, Some(StopTime::Program(_))));
-        programs.filter_map(LeaseOwner::program_grace).max()
+        programs.filter_map(Tenant::program_grace).max()
     }
 
     /// Returns the longest time that any program, job or service may take to stop. Tenants that
@@ -269,19 +269,19 @@ impl Tenants {
 
     /// Returns the time that `tenant` would need if it began to stop now. For hooks, this includes
     /// the wait for the slowest program or service.
-    fn time_needed(&self, tenant: &LeaseOwner) -> Duration {
+    fn time_needed(&self, tenant: &Tenant) -> Duration {
         match tenant.stop_time {
             None => Duration::ZERO,
             Some(StopTime::Program(own) | StopTime::Job(own) | StopTime::Services(own)) => own,
             Some(StopTime::Hooks(own)) => {
                 let wait =
-                    self.acting().filter_map(LeaseOwner::program_grace).max().unwrap_or_default();
+                    self.acting().filter_map(Tenant::program_grace).max().unwrap_or_default();
                 own.saturating_add(wait)
             }
         }
     }
 
-    fn acting(&self) -> impl Iterator<Item = &LeaseOwner> {
+    fn acting(&self) -> impl Iterator<Item = &Tenant> {
         self.tenants.values().filter(|tenant| tenant.acts.is_some())
     }
 
@@ -299,7 +299,7 @@ impl Drain {
     }
 }
 
-impl LeaseOwner {
+impl Tenant {
     /// Returns the stop time if this tenant is a program or the service runner, and `None` for a
     /// job or the hooks. In a planned stop, the hooks run only after the programs and the service
     /// runner have stopped.

@@ -157,7 +157,7 @@ pub struct KillDeadline {
 /// A tenant is removed only after it has `Left`: by `leave` if it is not acting, and otherwise by
 /// `remove_dead`.
 #[derive(Debug)]
-struct LeaseOwner {
+struct Tenant {
     /// The term in which the tenant may act, and the latest kill deadline that it may rely on.
     /// `None` if the tenant is not acting. A tenant counts as acting until it is confirmed dead,
     /// even after an order to stop. `stop` does not shorten the deadline here, because the tenant
@@ -235,7 +235,7 @@ struct Stopping {
 /// | `confirm` | | cleared once no tenant is acting | |
 #[derive(Debug, Default)]
 pub struct Tenants {
-    tenants: BTreeMap<TenantId, LeaseOwner>,
+    tenants: BTreeMap<TenantId, Tenant>,
     /// The number of tenants that have ever joined. Each new tenant's id is taken from this
     /// counter.
     joined: u64,
@@ -474,7 +474,7 @@ impl Tenants {
 
         self.joined += 1;
         let id = TenantId(self.joined);
-        self.tenants.insert(id, LeaseOwner { acts: None, link, stop_time: None, draining: None });
+        self.tenants.insert(id, Tenant { acts: None, link, stop_time: None, draining: None });
         Some(id)
     }
 
@@ -529,7 +529,7 @@ impl Tenants {
     }
 }
 
-impl LeaseOwner {
+impl Tenant {
     /// Returns whether the tenant has left, and its supervisor has had enough time to kill its
     /// processes.
     fn is_surely_dead(&self, now: Moment, kill_time: Duration) -> bool {
