@@ -30,10 +30,10 @@
 //! | `protocol` | decides who is master, which jobs run, and which steps of services start and stop | nothing |
 //! | `system` | wraps the interfaces of the kernel, and writes the log | `protocol` |
 //! | `settings` | reads, checks and edits node.yaml, cluster.yaml and the service files | `system` |
-//! | `wire` | encodes messages, the state file, control requests and reports; lists the codes of events | `settings` |
+//! | `wire` | defines and encodes messages, the state file, control requests and reports; lists the codes of events | `settings` |
 //! | `assessment` | derives the findings of `status` and `doctor` from the reports of the nodes | `wire` |
 //! | `disk` | locks a state directory, and writes files that survive a crash and a full disk | `settings` |
-//! | `supervisor` | runs programs that need mastership, and kills them in time | `wire` |
+//! | `supervisor` | runs programs that need mastership, as for `quorate run`, and kills them in time | `wire` |
 //! | `health` | runs the probes that every build has: `command`, `tcp`, `process` and `unit` | `supervisor` |
 //! | `runner` | is the service runner, the process with root's rights: sets addresses, starts steps and units | `health`, `disk` |
 //! | `redis` | promotes, demotes and probes a Redis server, as the steps of its service | `health` |
@@ -46,7 +46,7 @@
 //! |---|---|---|
 //! | `alerting` | decides which targets are down, and which alerts are due | `protocol` |
 //! | `probe` | adds the other kinds of probe: HTTP, TLS, DNS, ping and more | `health`, `alerting` |
-//! | `monitor` | runs checks and sends alerts; has their keys and commands | `cli`, `probe` |
+//! | `monitor` | schedules checks and sends alerts; has the settings and commands for both | `cli`, `probe` |
 //! | `web` | serves the status page, the public page and the web interface | `monitor` |
 //! | `import` | converts the settings of other tools | `monitor` |
 //! | `demo` | runs a cluster on loopback, to watch and to break | `cli` |
