@@ -19,3 +19,6 @@ pub use error::{ClientError, FailedAttempt};
 /// The result of one probe. `Ok` describes a target that is up. `Err` gives the reason why the
 /// target is down or could not be probed.
 pub type ProbeFinding = Result<String, ClientError>;
+
+#[cfg(test)]
+mod tests;

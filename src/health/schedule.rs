@@ -27,7 +27,7 @@ pub fn repeat(requests: &Receiver<()>, mut run: impl FnMut() -> Duration) {
 
 /// Returns when the next run is due, given that the previous run was due at `due` and ended at
 /// `now`. Missed runs are not made up for.
-pub fn next_due(due: Moment, now: Moment, interval: Duration) -> Moment {
+pub(crate) fn next_due(due: Moment, now: Moment, interval: Duration) -> Moment {
     let next = due.after(interval);
     if now.may_have_reached(next) { now } else { next }
 }

@@ -2,11 +2,8 @@
 //! objections (reasons why it should not be master), and from the freshness of its data.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use quorate_health::position::parse_position;
-use quorate_health::rise_fall::{Health, RiseFall};
-use quorate_health::schedule;
+use quorate_health::rise_fall::RiseFall;
 use quorate_node::core::objections::{Objection, ObjectionSource, Objections};
 use quorate_node::health::HealthWatch;
 use quorate_node::health::fitness::NodeHealth;
@@ -14,8 +11,6 @@ use quorate_node::health::freshness::Freshness;
 use quorate_protocol::fitness::{Fitness, Unfitness};
 use quorate_protocol::types::Moment;
 use quorate_settings::node;
-
-use test_common::documents::saved;
 
 /// The fitness updates that were delivered to the node, in order.
 type Updates = Arc<Mutex<Vec<Fitness>>>;
@@ -31,61 +26,6 @@ fn objections() -> (Arc<Objections>, Updates) {
 /// Returns each update as a pair of whether the node is fit and the position of its data.
 fn summarize(updates: &Updates) -> Vec<(bool, Option<u64>)> {
     updates.lock().unwrap().iter().map(|update| (update.is_fit(), update.freshness)).collect()
-}
-
-/// Feeds health check results into a `RiseFall`, and returns the health after each one. In `runs`,
-/// `+` is a success and `-` is a failure. In the result, `h` is healthy, `u` is unhealthy, and `?`
-/// is unknown.
-fn health_after(rise: u32, fall: u32, runs: &str) -> String {
-    let mut rise_fall = RiseFall::new(rise, fall);
-    let mut letters = String::new();
-
-    for run in runs.chars() {
-        let before = rise_fall.health();
-        let change = rise_fall.count(run == '+');
-        assert_eq!(change.is_some(), before != rise_fall.health());
-
-        letters.push(match rise_fall.health() {
-            Health::Healthy => 'h',
-            Health::Unhealthy => 'u',
-            Health::Unknown => '?',
-        });
-    }
-    letters
-}
-
-#[test]
-fn the_first_health_check_alone_determines_the_health() {
-    assert_eq!(RiseFall::new(9, 9).health(), Health::Unknown);
-    assert_eq!(health_after(9, 9, "+"), "h");
-    assert_eq!(health_after(9, 9, "-"), "u");
-}
-
-#[test]
-fn health_changes_only_after_rise_or_fall_consecutive_results() {
-    assert_eq!(health_after(2, 3, "+--+---"), "hhhhhhu");
-    assert_eq!(health_after(2, 3, "-+-++-"), "uuuuhh");
-    assert_eq!(health_after(1, 1, "+-+-"), "huhu");
-    assert_eq!(health_after(100, 100, &"+-".repeat(50)), "h".repeat(100));
-}
-
-#[test]
-fn rise_fall_reports_the_contrary_results_so_far_and_the_number_needed() {
-    // `contrary_streak` returns two numbers: how many consecutive results have contradicted the
-    // current health, and how many are needed to change it. At the start the health is unknown, and
-    // a single result decides it.
-    let mut rise_fall = RiseFall::new(2, 3);
-    assert_eq!(rise_fall.contrary_streak(), (0, 1));
-
-    rise_fall.count(true);
-    assert_eq!(rise_fall.contrary_streak(), (0, 3));
-
-    rise_fall.count(false);
-    rise_fall.count(false);
-    assert_eq!(rise_fall.contrary_streak(), (2, 3));
-
-    rise_fall.count(false);
-    assert_eq!(rise_fall.contrary_streak(), (0, 2));
 }
 
 #[test]
@@ -140,38 +80,6 @@ fn a_node_with_a_health_command_is_unfit_until_the_command_succeeds() {
     assert_eq!((report.state.as_str(), report.against, report.need), ("unhealthy", 1, 2));
 }
 
-/// F95
-#[test]
-fn a_position_must_be_a_single_whole_number() {
-    for (printed, number) in [("42", 42), (" 0\n", 0), ("18446744073709551615\n", u64::MAX)] {
-        assert_eq!(parse_position(printed.as_bytes()), Ok(number), "{printed}");
-    }
-
-    // The number may be quoted, and may come in any encoding and with any line ending that editors
-    // use.
-    for (how, bytes) in saved("42\n").into_iter().chain(saved("\"42\"\n")) {
-        assert_eq!(parse_position(&bytes), Ok(42), "{how}");
-    }
-
-    let cases = [
-        ("", "it printed nothing"),
-        ("\"42", "not a whole number"),
-        ("\n \n", "it printed nothing"),
-        ("-1", "it printed `-1`, which is not a whole number"),
-        ("+1", "it printed `+1`, which is not a whole number"),
-        ("1 2", "not a whole number"),
-        ("1\n2", "not a whole number"),
-        ("0/16B3748\n", "it printed `0/16B3748`"),
-        ("18446744073709551616", "larger than 18446744073709551615"),
-    ];
-    for (printed, expected) in cases {
-        let refusal = parse_position(printed.as_bytes()).unwrap_err();
-        assert!(refusal.contains(expected), "{printed}: {refusal}");
-    }
-
-    assert!(parse_position(b"\xff\xfe").unwrap_err().contains("not a whole number"));
-}
-
 #[test]
 fn a_pushed_position_is_accepted_unless_a_position_command_is_configured() {
     let (objections, updates) = objections();
@@ -206,17 +114,6 @@ fn a_node_without_commands_has_no_objections_and_delivers_no_updates() {
     let report = fitness.report(Moment::default());
     assert!(report.objections.is_empty() && report.health.is_none() && report.freshness.is_none());
     assert!(updates.lock().unwrap().is_empty());
-}
-
-#[test]
-fn the_probe_schedule_does_not_drift_and_skips_missed_runs() {
-    let at = |ms: u64| Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 };
-    let interval = Duration::from_millis(100);
-
-    // The arguments are the time at which the last run was due, the current time, and the interval.
-    assert_eq!(schedule::next_due(at(1_000), at(1_030), interval), at(1_100));
-    assert_eq!(schedule::next_due(at(1_000), at(1_100), interval), at(1_100));
-    assert_eq!(schedule::next_due(at(1_000), at(9_000), interval), at(9_000));
 }
 
 /// R175
