@@ -1039,6 +1039,16 @@ fn restarting_the_survivor_neither_delays_the_alert_nor_shortens_the_reported_ga
     });
 }
 
+#[test]
+fn the_voters_that_store_a_quorum_alert_keep_their_released_name_on_disk() {
+    let mut world = settled(config(2, 0));
+    world.crash(0);
+    assert_eq!(world.notices_during(130), ["quorum at n1 down"]);
+
+    let stored = serde_json::to_value(&world.watchers[1].disk).unwrap();
+    assert_eq!(stored["open"]["holders"], serde_json::json!(["n1"]));
+}
+
 /// M10
 #[test]
 fn each_side_of_a_split_reports_once_even_if_its_first_voter_cannot_send() {

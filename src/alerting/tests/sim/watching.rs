@@ -47,7 +47,7 @@ pub(crate) struct Watcher {
     /// Decides when this node sends its own alert about a lost quorum.
     quorum: QuorumWatch,
     /// The part of `quorum` that is stored on disk, and survives a restart.
-    disk: QuorumMemory,
+    pub(crate) disk: QuorumMemory,
     /// The committed record, as of this node's last contact with a master.
     record: Arc<Record>,
 }
