@@ -1,5 +1,5 @@
-//! Reads node.yaml again on SIGHUP, and reports which changed settings need a restart. A reload of an
-//! invalid file changes nothing.
+//! Reads node.yaml again on SIGHUP, and reports which changed settings need a restart. A reload of
+//! an invalid file changes nothing.
 
 use log::LevelFilter;
 use quorate_settings::node::{self, LogFormat, NodeSettings};

@@ -59,8 +59,7 @@ pub struct Recipe<'a> {
     node: String,
     /// The file that has the mark, from the promotion to the demotion.
     mark_file: PathBuf,
-    /// The file that has the `AbsenceWatch`. It exists only while the server is the promoted
-    /// primary.
+    /// The file that has the `AbsenceWatch`. A promotion and a demotion remove it.
     absence_file: PathBuf,
 }
 

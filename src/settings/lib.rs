@@ -2,8 +2,8 @@
 //! addresses and paths in them. Each error has the location of the problem and a hint on how to fix
 //! it. The parsers take text; [`config_files`] and [`node_file`] read it from the disk.
 //!
-//! Begin reading at [`mod@keys`], where a key is declared. The keys of monitoring are declared in other
-//! crates, which register them through [`extension`].
+//! Begin reading at [`mod@keys`], where a key is declared. The keys of monitoring are declared in
+//! other crates, which register them through [`extension`].
 //!
 //! ```text
 //! bytes -decode-> text --yaml--> YamlNode --reader--> Table, Field --keys--> ClusterDocument, NodeSettings

@@ -1,5 +1,5 @@
-//! Reads and writes the state file by way of [`quorate_disk`], and monitors the disk's speed and free
-//! space. [`quorate_protocol`] decides which messages a node may still send after a write has
+//! Reads and writes the state file by way of [`quorate_disk`], and monitors the disk's speed and
+//! free space. [`quorate_protocol`] decides which messages a node may still send after a write has
 //! failed.
 
 pub(crate) mod volume;
