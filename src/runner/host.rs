@@ -7,11 +7,12 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
-use quorate_protocol::runner::definition::Definition;
+use quorate_protocol::runner::definition::{Definition, Step};
 use quorate_protocol::runner::effects::{
     Observations, ProbeState, RunId, ServiceObservation, ServiceOrder, StepOrder,
 };
 use quorate_protocol::types::Moment;
+use quorate_settings::main_service;
 use quorate_settings::service::{OnServiceFailure, Service};
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
@@ -19,6 +20,7 @@ use quorate_supervisor::process_tree::{Left, ProcessTree};
 use crate::addresses::Addresses;
 use crate::examination::unkillable_programs;
 use crate::probes::{self, ProbeHost, ProbeThread, RunningChecks};
+use crate::step::prestart::Prestart;
 use crate::step::{RunnerInfo, StepHost, StepRun};
 
 /// The steps, addresses and probes of all services on this machine.
@@ -31,6 +33,7 @@ pub(super) struct Host {
     pub(super) has_new_supervisor: bool,
     /// The steps that have been started, and whose end the state machine has not seen yet.
     runs: BTreeMap<RunId, StepRun>,
+    prestart: Prestart,
     services: BTreeMap<String, HostedService>,
 }
 
@@ -69,6 +72,7 @@ impl Host {
             probes,
             has_new_supervisor: false,
             runs: BTreeMap::new(),
+            prestart: Prestart::default(),
             services: BTreeMap::new(),
         })
     }
@@ -106,6 +110,21 @@ impl Host {
         if old.is_none_or(|old| old.checks != new.checks) {
             hosted.checks = None;
         }
+    }
+
+    /// Launches the supervisor for the program of `quorate serve -- CMD`, if there is one, because
+    /// this node is a candidate in `term`.
+    pub(super) fn prestart(&mut self, term: u64, now: Moment) {
+        let main = self.services.get(main_service::NAME).and_then(|hosted| hosted.service.as_ref());
+        if let Some(step @ Step::Command { setup, .. }) = main.and_then(|it| it.run.first())
+            && setup.is_from_command_line
+        {
+            self.prestart.begin(term, main_service::NAME, step, &self.steps, now);
+        }
+    }
+
+    pub(super) fn dismiss_prestarted(&mut self) {
+        self.prestart.dismiss(&self.steps.launcher);
     }
 
     /// Returns the current state of all steps and services, as input for the state machine.
@@ -152,11 +171,16 @@ impl Host {
         // Drop the runs that have ended. The last observation has already reported their end to the
         // state machine.
         self.runs.retain(|_, run| !run.has_ended());
+        if self.prestart.expiry().is_some_and(|at| now.may_have_reached(at)) {
+            self.dismiss_prestarted();
+        }
 
         for (id, order) in steps {
             match (order, self.runs.get_mut(&id)) {
                 (StepOrder::Start(step, limits), _) => {
-                    self.runs.insert(id, StepRun::start(id, step, limits, &self.steps, now));
+                    let prestarted = self.prestart.take(&step.step);
+                    let run = StepRun::start(id, step, limits, prestarted, &self.steps, now);
+                    self.runs.insert(id, run);
                 }
                 (StepOrder::CleanUp(step), _) => {
                     self.runs.insert(id, StepRun::clean_up(step, &self.steps, now));
@@ -290,9 +314,10 @@ impl Host {
         self.runs.values().filter_map(StepRun::channel)
     }
 
-    /// Returns the earliest time at which a step has to be advanced.
+    /// Returns the earliest time at which `execute` has to be called.
     pub(super) fn next_wake(&self) -> Option<Moment> {
-        self.runs.values().filter_map(StepRun::next_wake).reduce(Moment::earliest)
+        let steps = self.runs.values().filter_map(StepRun::next_wake);
+        steps.chain(self.prestart.expiry()).reduce(Moment::earliest)
     }
 }
 

@@ -13,7 +13,7 @@ use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_system::poll::Waker;
 use quorate_system::thread::{lock, spawn};
 use rustix::io::retry_on_intr;
-use rustix::process::{Pid, WaitOptions, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -98,6 +98,13 @@ impl Launcher {
 
         launch
     }
+
+    /// Cancels `launch`, and makes its supervisor exit if that has been started.
+    pub(super) fn dismiss(&self, launch: &Launch) {
+        if let Some(Ok(supervisor)) = launch.cancel() {
+            self.submit(move || supervisor.dismiss());
+        }
+    }
 }
 
 impl Launch {
@@ -132,6 +139,8 @@ impl IdleSupervisor {
     fn dismiss(self) {
         let Some(pid) = self.pid() else { return };
         drop(self);
+        // A stopped supervisor would block this thread. An error means that it has exited.
+        let _ = kill_process(pid, Signal::CONT);
         if let Err(error) = retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty())) {
             log::debug!("cannot reap a supervisor that was not needed: {error}");
         }

@@ -512,6 +512,7 @@ impl Runner {
         if is_lost {
             self.has_situation = false;
             self.reported = None;
+            self.host.dismiss_prestarted();
             self.handle(Input::Disconnected);
         }
         if must_exit {
@@ -649,6 +650,12 @@ impl Runner {
                     base_environment(&new.node, &new.cluster, &self.socket);
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
                 self.examiner.follow(&new);
+                if let Some(term) = new.candidacy
+                    && self.link.is_registered
+                    && self.machine.lease().is_none()
+                {
+                    self.host.prestart(term, clock::now());
+                }
                 self.handle(Input::Situation(new));
 
                 // The new daemon does not know the result of the `position` command yet, so run the

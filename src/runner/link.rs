@@ -59,6 +59,9 @@ pub(super) struct DaemonLink {
     pub(super) orders: Option<UnixStream>,
     /// The connection over which the daemon grants, extends and ends the lease.
     pub(super) hold: Option<UnixStream>,
+    /// Whether the daemon has answered on `hold`. Just before that, it lists the children of this
+    /// process as unrelated to any program, so no supervisor of a program may exist earlier.
+    pub(super) is_registered: bool,
     /// Whether the connections were lost and the state machine has not been notified yet.
     /// `disconnect` sets this flag, and `take_loss` clears it. A failed `connect` does not set it.
     is_lost: bool,
@@ -87,6 +90,7 @@ impl DaemonLink {
             socket,
             orders: None,
             hold: None,
+            is_registered: false,
             is_lost: false,
             lost_at: now,
             announcement: None,
@@ -217,6 +221,8 @@ impl DaemonLink {
         }
 
         let limits = |span: SpanReport| Limits { until: span.until.into(), kill: span.kill.into() };
+        // After an error, `disconnect` takes this back.
+        self.is_registered = true;
         match control_frame::read(self.hold.as_mut()?) {
             // The deadlines of a lease are meaningless unless both processes read the same clocks.
             Ok(Response::Granted(grant)) if !is_by_our_clocks(&grant) => {
@@ -258,6 +264,7 @@ impl DaemonLink {
         let now = clock::now();
         self.orders = None;
         self.hold = None;
+        self.is_registered = false;
         self.report = None;
         self.is_lost = true;
 

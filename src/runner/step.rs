@@ -46,9 +46,11 @@
 //! - A failure of the `stop` program replaces any earlier failure.
 //!
 //! The child module `hook_driver` drives script and unit steps. `programs` builds the command
-//! lines, and `unit_restarts` follows what the init system does with a unit.
+//! lines, `prestart` launches a supervisor during an election, and `unit_restarts` follows what the
+//! init system does with a unit.
 
 mod hook_driver;
+pub(super) mod prestart;
 mod programs;
 mod unit_restarts;
 
@@ -245,27 +247,19 @@ pub(super) struct StepRun {
 }
 
 impl StepRun {
-    /// Begins a run of a step by launching its supervisor. The step starts when the supervisor is
-    /// ready.
+    /// Begins a run of a step by launching its supervisor, unless that was `prestarted`. The step
+    /// starts when the supervisor is ready.
     pub(super) fn start(
         id: RunId,
         applied: AppliedStep,
         limits: Limits,
+        prestarted: Option<Launch>,
         host: &StepHost,
         now: Moment,
     ) -> Self {
-        let launch = match command_line(&applied.step) {
-            Some(cmd) => {
-                let service = applied.context.service.clone();
-                let inherited = inherited_variables(&applied.step, host);
-                let start = move || match inherited {
-                    Some(variables) => ReadySupervisor::start_with(&cmd, &service, &variables),
-                    None => ReadySupervisor::start(&cmd, Some(&service)),
-                };
-                host.launcher.launch(move || start().map(IdleSupervisor::Command))
-            }
-            None => launch_hooks(&applied, host),
-        };
+        let launch = prestarted
+            .or_else(|| launch_command(&applied.step, &applied.context.service, host))
+            .unwrap_or_else(|| launch_hooks(&applied, host));
 
         let notice = host.runner.as_ref().map(|runner| StopNotice {
             socket: runner.socket.clone(),
@@ -670,6 +664,22 @@ impl StepRun {
         self.failure
             .get_or_insert_with(|| StepFailure { cause, message: format!("{step}: {why}") });
     }
+}
+
+/// Launches the supervisor of a `command` step. Returns `None` for other kinds of step.
+fn launch_command(step: &Step, service: &str, host: &StepHost) -> Option<Launch> {
+    let cmd = command_line(step)?;
+    let service = service.to_owned();
+    let inherited = inherited_variables(step, host);
+
+    Some(host.launcher.launch(move || {
+        let mut ready = match inherited {
+            Some(variables) => ReadySupervisor::start_with(&cmd, &service, &variables),
+            None => ReadySupervisor::start(&cmd, Some(&service)),
+        }?;
+        ready.protect();
+        Ok(IdleSupervisor::Command(ready))
+    }))
 }
 
 /// Launches a hook supervisor for the step. If a dead runner has left a supervisor for the same

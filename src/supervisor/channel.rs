@@ -113,7 +113,7 @@ impl<Out: Serialize, In: DeserializeOwned> Channel<Out, In> {
         }
     }
 
-    /// Waits for the first message and the file descriptor that comes with it.
+    /// Waits for the next message and the file descriptor that comes with it.
     pub(crate) fn receive_with_fd(&self) -> io::Result<(In, OwnedFd)> {
         let mut packet = vec![0; PACKET_BYTES_MAX];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];

@@ -99,6 +99,8 @@ pub struct ReadySupervisor {
     /// The control group that the supervisor creates for CMD, or `None` if its path is unknown. The
     /// group need not exist.
     cgroup: Option<Cgroup>,
+    /// Whether `RunCommand::Protect` has been sent.
+    is_protected: bool,
 }
 
 impl ReadySupervisor {
@@ -133,7 +135,7 @@ impl ReadySupervisor {
     fn spawn(command: &mut Command) -> io::Result<Self> {
         let (channel, theirs) = Channel::to_child()?;
         let pid = Pid::from_child(&command.stdin(Stdio::from(theirs)).spawn()?);
-        Ok(Self { channel, pid, cgroup: group_of(pid) })
+        Ok(Self { channel, pid, cgroup: group_of(pid), is_protected: false })
     }
 
     /// Returns the supervisor's process id.
@@ -150,8 +152,15 @@ impl ReadySupervisor {
         self.cgroup == group_of(self.pid)
     }
 
+    /// Tells the supervisor to lock its memory now, so that this does not delay `begin`.
+    pub fn protect(&mut self) {
+        // The channel is empty, so this fails only if the supervisor is gone, as `begin` then reports.
+        self.is_protected = self.is_protected || self.channel.send(&RunCommand::Protect);
+    }
+
     /// Tells the supervisor to start CMD, unless the deadline in `span` has passed.
-    pub fn begin(self, spec: &RunSpec, span: &SpanReport) -> io::Result<RunSupervisorHandle> {
+    pub fn begin(mut self, spec: &RunSpec, span: &SpanReport) -> io::Result<RunSupervisorHandle> {
+        self.protect();
         let begin = RunCommand::Begin {
             environment: spec.environment.clone(),
             until: span.until,
@@ -163,7 +172,7 @@ impl ReadySupervisor {
             needs_cgroup: spec.needs_cgroup,
         };
 
-        let Self { channel, pid, cgroup } = self;
+        let Self { channel, pid, cgroup, .. } = self;
         channel.send_with_fd(&begin, io::stdin().as_fd())?;
 
         // Send `SIGCONT`, in case the supervisor was paused by a signal while it was waiting. This

@@ -10,9 +10,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RunCommand {
+    /// Makes the supervisor protect itself from swapping and the OOM killer, because `Begin` is
+    /// near. This is always the first command, although it may arrive days after the supervisor has
+    /// started.
+    Protect,
     /// Starts the supervised program (CMD), unless its deadline has passed. This is always the
-    /// first command, although it may arrive days after the supervisor has started. It carries the
-    /// descriptor for CMD's standard input.
+    /// second command. It carries the descriptor for CMD's standard input.
     Begin {
         /// The variables that CMD gets in addition to the supervisor's environment.
         environment: Vec<(String, String)>,

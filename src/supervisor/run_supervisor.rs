@@ -84,6 +84,13 @@ impl<'a> RunSupervisor<'a> {
         let log_no_cgroup = |why: &io::Error| log::debug!("no control group: {why}");
         let entered = base.enter_cgroup().inspect_err(log_no_cgroup);
 
+        if channel.receive() != Some(RunCommand::Protect) {
+            return Err(io::Error::other("the first command must be `protect`"));
+        }
+        for note in base.protect() {
+            log::debug!("run supervisor: {note}");
+        }
+
         let (command, stdin) = channel.receive_with_fd()?;
         let RunCommand::Begin {
             environment,
@@ -96,7 +103,7 @@ impl<'a> RunSupervisor<'a> {
             needs_cgroup,
         } = command
         else {
-            return Err(io::Error::other("the first command must be `begin`"));
+            return Err(io::Error::other("the second command must be `begin`"));
         };
 
         // `entered` says whether the control group could be created above. Whether a failure is
@@ -120,9 +127,6 @@ impl<'a> RunSupervisor<'a> {
             return Ok(None);
         };
 
-        for note in base.protect() {
-            log::debug!("run supervisor: {note}");
-        }
         base.resume_at(crate::now(), until);
 
         // A shell starts a background command with `SIGINT` and `SIGQUIT` ignored.
@@ -324,8 +328,8 @@ impl<'a> RunSupervisor<'a> {
             RunCommand::Extend { until, kill } => self.schedule.extend(until.into(), kill.into()),
             RunCommand::Stop { kill } => self.schedule.stop(now, kill.into()),
             RunCommand::Postpone { kill } => self.schedule.postpone(kill.into()),
-            // A second `Begin` violates the protocol, so CMD is terminated.
-            RunCommand::Begin { .. } => self.schedule.end(now),
+            // A second `Protect` or `Begin` violates the protocol, so CMD is terminated.
+            RunCommand::Protect | RunCommand::Begin { .. } => self.schedule.end(now),
             RunCommand::Kill => self.schedule.kill(),
             RunCommand::Signal { number } => match Signal::from_named_raw(number) {
                 Some(Signal::TERM) => self.signal_main(signal_of(self.stop_request.signal)),

@@ -41,7 +41,7 @@ use log::Level;
 use quorate_protocol::effects::Input;
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::runner::messages::MaintenanceKind;
-use quorate_protocol::status::Status;
+use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
@@ -194,6 +194,8 @@ impl Services {
         let members = committed.config.members.all();
         let members = members.map(|member| (member.id.to_string(), member.address.to_string()));
         let master = followed(&status).or_else(|| stopping_master(&status));
+        let is_candidate =
+            matches!(status.current_role, CurrentRole::Candidate | CurrentRole::Winner);
         let maintenance = committed.config.maintenance.as_ref().map(|maintenance| {
             if maintenance.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
         });
@@ -215,6 +217,7 @@ impl Services {
             cluster_id: status.cluster.to_string(),
             members: members.collect(),
             follows: master.map(|(term, name)| (term.0, name)),
+            candidacy: is_candidate.then_some(status.term.0),
             main_addresses: main_addresses.unwrap_or_default(),
             stopped,
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),

@@ -21,6 +21,8 @@ pub struct Situation {
     pub members: BTreeMap<String, String>,
     /// The term and the name of the master that this node follows.
     pub follows: Option<(u64, String)>,
+    /// This node's term while it runs for election, or has won and waits for the lease.
+    pub candidacy: Option<u64>,
     /// The addresses that the followed master has for the service of `quorate serve -- CMD`. During a
     /// deploy, they may differ from this node's (R302).
     pub main_addresses: Vec<String>,
