@@ -1,4 +1,4 @@
-"""Three nodes of quorate, etcd or keepalived in network namespaces, for `run`.
+"""Three nodes of quorate, etcd, keepalived or the floor in network namespaces, for `run`.
 
 All are judged alike: by when the log line arrives in which a node says that it is master, or no longer.
 """
@@ -123,6 +123,29 @@ class Keepalived(Cluster):
     def line(self, index):
         settings = [f"priority {100 - index * 5}", *keepalived.advertising_every(0.25)]
         return keepalived.line(self.place, "10.99.1.100", *settings)
+
+
+class Floor(Cluster):
+    """Only exchanges heartbeats, and has no failover. The first machine is the master."""
+
+    begins, ends = "leading", "the peer is gone"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.program = compile_program("heartbeats", self.place)
+
+    def line(self, index: int) -> list[str]:
+        followers = [machine.address for machine in self.machines[1:]]
+        return [self.program, *(followers if index == 0 else [])]
+
+
+def compile_program(name: str, place: Path) -> str:
+    """Builds the C file `name` of this folder in `place`. The program is static, so that it starts quickly."""
+    if not shutil.which("cc"):
+        lab.fail("cc is not installed")
+    source, program = Path(__file__).with_name(f"{name}.c"), place / name
+    subprocess.run(["cc", "-O2", "-Wall", "-Wextra", "-static", "-pthread", "-o", program, source], check=True)
+    return str(program)
 
 
 def busy_loops():

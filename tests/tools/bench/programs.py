@@ -9,7 +9,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -33,8 +32,7 @@ class Tickers(Ticks):
     def __init__(self, place: Path, machines: list[lab.Machine]) -> None:
         super().__init__(place / "ticks")
         self.nodes = {str(os.stat(f"/proc/{it.pid}/ns/net").st_ino): it.index for it in machines}
-        # Without the module `site`, Python starts in about 10 ms.
-        self.command = [sys.executable, "-IS", str(Path(__file__).with_name("ticker")), str(self.path)]
+        self.command = [contenders.compile_program("ticker", place), str(self.path)]
 
     def running_nodes(self) -> list[int]:
         return [self.nodes[it.node] for it in self.running()]

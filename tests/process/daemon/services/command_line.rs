@@ -4,16 +4,17 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use quorate_system::procfs::children_of;
 use quorate_wire::codes::Code;
 use quorate_wire::services::{ServiceProblem, ServiceState};
-use rustix::process::{Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ServiceCluster, is_ready};
 use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::{Outcome, Running, make_executable};
 use crate::support::growing_file::whole_lines;
 use crate::support::listed_nodes::listed;
-use crate::support::polling::{child_of, eventually};
+use crate::support::polling::{child_of, eventually, mentions};
 
 /// A program that keeps running until SIGTERM.
 const STAYS: [&str; 4] = ["--", "STEP", "m", "stay"];
@@ -113,6 +114,58 @@ fn the_program_is_stopped_started_and_restarted_like_any_service() {
     let events = ["start", "term", "start", "term", "start"];
     let expected: String = events.iter().map(|event| format!("{name} m {event}\n")).collect();
     assert_eq!(whole_lines(scene.file("steps")).unwrap(), expected);
+}
+
+/// Hands mastership on until the new master has a supervisor although `main` is stopped. Returns that
+/// node's runner and the supervisor. An election may be over before the runner hears of it.
+fn elect_with_waiting_supervisor(scene: &ServiceCluster) -> (i32, i32) {
+    let mut turns = (0..3).cycle();
+    eventually("a new master has a waiting supervisor", || {
+        let index = turns.next()?;
+        let runner = child_of(scene.node(index).pid(), "service-runner").as_raw_pid();
+        scene.cluster.hand_to(scene.name(index));
+        Some((runner, *supervisors_below(runner).first()?))
+    })
+}
+
+fn supervisors_below(runner: i32) -> Vec<i32> {
+    let children = children_of(runner).unwrap().into_iter();
+    children.filter(|pid| mentions(*pid, "cmdline", "run-keeper")).collect()
+}
+
+fn start_with_stopped_program() -> ServiceCluster {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start_with_program(&STAYS);
+    ask(&scene, master, "service stop main").printed();
+    assert_eq!(scene.take_steps(master, 2), ["A m start", "A m term"]);
+    scene
+}
+
+#[test]
+fn the_program_runs_under_the_supervisor_that_was_started_during_the_election() {
+    let scene = start_with_stopped_program();
+
+    // On a busy machine, the supervisor may stop waiting before the program is started.
+    eventually("the waiting supervisor runs the program", || {
+        let (runner, waiting) = elect_with_waiting_supervisor(&scene);
+        ask(&scene, 0, "service start main").printed();
+        let is_used = supervisors_below(runner) == [waiting];
+        ask(&scene, 0, "service stop main").printed();
+        is_used.then_some(())
+    });
+}
+
+#[test]
+fn a_supervisor_that_was_started_during_the_election_ends_if_it_gets_no_program() {
+    let scene = start_with_stopped_program();
+
+    let (runner, waiting) = elect_with_waiting_supervisor(&scene);
+    // The supervisor may have ended already.
+    kill_process(Pid::from_raw(waiting).unwrap(), Signal::STOP).ok();
+    eventually("the runner reaps the supervisor", || {
+        children_of(runner).unwrap().is_empty().then_some(())
+    });
+    assert_eq!(whole_lines(scene.file("steps")).unwrap(), "");
 }
 
 #[test]
