@@ -232,8 +232,10 @@ def isolated(cluster: Contender, old: int) -> dict[str, float]:
     }
 
     # etcdctl does not watch its session while the command runs (`lockUntilSignal`), so the old worker never stops.
-    if len(cluster.ticks.running_nodes()) > 1:
-        cluster.crash(old)
+    # Both other clients have been seen to start a worker, too.
+    if len(running := cluster.ticks.running_nodes()) > 1:
+        for index in running:
+            cluster.crash(index)
     return figures
 
 
