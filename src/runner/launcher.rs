@@ -116,6 +116,15 @@ impl Launch {
         if is_done { self.cancel() } else { None }
     }
 
+    /// Returns whether the supervisor could not be started, or is that of a program and has died.
+    pub(super) fn has_failed(&self) -> bool {
+        match &*lock(&self.0) {
+            LaunchState::Done(Ok(IdleSupervisor::Command(ready))) => !ready.is_waiting(),
+            LaunchState::Done(started) => started.is_err(),
+            LaunchState::Pending | LaunchState::Over => false,
+        }
+    }
+
     /// Cancels the launch, and returns its result if it has already finished. If the supervisor
     /// starts after this call, the launcher thread shuts it down.
     pub(super) fn cancel(&self) -> Option<io::Result<IdleSupervisor>> {

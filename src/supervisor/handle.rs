@@ -152,6 +152,11 @@ impl ReadySupervisor {
         self.cgroup == group_of(self.pid)
     }
 
+    /// Returns whether the supervisor still waits for `begin`. Until then, it reports only its end.
+    pub fn is_waiting(&self) -> bool {
+        matches!(self.channel.try_receive(), ChannelMessage::Nothing)
+    }
+
     /// Tells the supervisor to lock its memory now, so that this does not delay `begin`.
     pub fn protect(&mut self) {
         // The channel is empty, so this fails only if the supervisor is gone, as `begin` then reports.

@@ -50,9 +50,10 @@ impl Prestart {
         });
     }
 
-    /// Takes the supervisor if it was launched for `step`.
+    /// Takes the supervisor if it was launched for `step`. One that has died meanwhile stays until
+    /// its expiry, because its death is no failure of the service.
     pub(crate) fn take(&mut self, step: &Step) -> Option<Launch> {
-        self.waiting.take_if(|it| it.step == *step).map(|it| it.launch)
+        self.waiting.take_if(|it| it.step == *step && !it.launch.has_failed()).map(|it| it.launch)
     }
 
     /// Returns the time at which the supervisor has to be dismissed.

@@ -4,7 +4,7 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quorate_system::procfs::children_of;
+use quorate_system::procfs::{Process, children_of};
 use quorate_wire::codes::Code;
 use quorate_wire::services::{ServiceProblem, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
@@ -166,6 +166,25 @@ fn a_supervisor_that_was_started_during_the_election_ends_if_it_gets_no_program(
         children_of(runner).unwrap().is_empty().then_some(())
     });
     assert_eq!(whole_lines(scene.file("steps")).unwrap(), "");
+}
+
+#[test]
+fn the_death_of_a_supervisor_that_waits_for_its_program_is_no_failure_of_the_service() {
+    let scene = start_with_stopped_program();
+
+    let (runner, waiting) = elect_with_waiting_supervisor(&scene);
+    // The supervisor may have ended already.
+    kill_process(Pid::from_raw(waiting).unwrap(), Signal::KILL).ok();
+    eventually("the supervisor is dead", || {
+        Process::read(waiting).unwrap().is_none_or(|it| it.is_dead()).then_some(())
+    });
+    ask(&scene, 0, "service start main").printed();
+
+    let log = scene.node(scene.await_main()).log();
+    assert!(!log.contains("has failed"), "{log}");
+    eventually("the runner reaps the dead supervisor", || {
+        (!children_of(runner).unwrap().contains(&waiting)).then_some(())
+    });
 }
 
 #[test]
