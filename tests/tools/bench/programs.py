@@ -232,7 +232,7 @@ def isolated(cluster: Contender, old: int) -> dict[str, float]:
     }
 
     # etcdctl does not watch its session while the command runs (`lockUntilSignal`), so the old worker never stops.
-    # Both other clients have been seen to start a worker, too.
+    # Sometimes both other clients start a worker, so all workers are killed.
     if len(running := cluster.ticks.running_nodes()) > 1:
         for index in running:
             cluster.crash(index)
