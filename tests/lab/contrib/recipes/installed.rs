@@ -10,6 +10,7 @@ mod host;
 use self::host::{Host, NODES, ON_BRAVO};
 use super::eventually;
 use super::inits::INITS;
+use crate::lab::support::previous_release;
 
 /// Installs and starts a node, runs `meanwhile`, and purges the node. Asserts that no file, user or
 /// group is left behind.
@@ -77,11 +78,7 @@ fn a_node_that_waits_for_its_peers_is_upgraded_and_counts_as_up_unless_it_is_fro
     {
         let Some(host) = Host::with(init) else { continue };
         host.install("").printed();
-        let variables = "QUORATE_NAME=a\nQUORATE_PEERS=a=127.0.0.1,b=127.0.0.2\n\
-                         QUORATE_SECRET=0f1e2d3c4b5a69788796a5b4c3d2e1f0\n";
-        host.machine.write("etc/quorate/environment", variables);
-        host.machine.must("chmod 600 /etc/quorate/environment");
-        host.enable();
+        host.enable_with_absent_peer();
         eventually("the waiting node passes its check", || host.machine.run(check).code == 0);
         host.ask("status").refused(75, &["state=waiting"]);
 
@@ -91,7 +88,26 @@ fn a_node_that_waits_for_its_peers_is_upgraded_and_counts_as_up_unless_it_is_fro
 
         host.machine.must("pkill -STOP -f ^/usr/local/bin/quorate.serve");
         assert_ne!(host.machine.run(check).code, 0, "{init}");
+
+        // A silent daemon may be a member that keeps its state in another directory.
+        host.simulate_new_release();
+        host.install("--wait 1").refused(75, &["its status is unknown", "Nothing was changed"]);
     }
+}
+
+/// That release does not say `state=waiting`.
+#[test]
+fn a_waiting_node_of_release_1_1_0_is_upgraded() {
+    let Some(older) = previous_release::program("1.1.0") else { return };
+    let Some(host) = Host::with("systemd") else { return };
+    host.machine.install("opt/older", &older);
+    host.install("--binary /opt/older").printed();
+    host.enable_with_absent_peer();
+    eventually("the node waits", || host.ask("status").stderr.contains("is waiting"));
+
+    let printed = host.install("").printed();
+    assert!(printed.contains("the daemon is running again"), "{printed}");
+    host.ask("status").refused(75, &["state=waiting"]);
 }
 
 #[test]

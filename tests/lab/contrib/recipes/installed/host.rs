@@ -127,6 +127,15 @@ impl Host {
         }
     }
 
+    /// Enables a new node that waits for a peer, which never answers.
+    pub(super) fn enable_with_absent_peer(&self) {
+        let variables = "QUORATE_NAME=a\nQUORATE_PEERS=a=127.0.0.1,b=127.0.0.2\n\
+                         QUORATE_SECRET=0f1e2d3c4b5a69788796a5b4c3d2e1f0\n";
+        self.machine.write("etc/quorate/environment", variables);
+        self.machine.must("chmod 600 /etc/quorate/environment");
+        self.enable();
+    }
+
     /// Starts a service that depends on quorate, and one that depends on that service.
     pub(super) fn start_dependents(&self) {
         let script = "while sleep 1; do :; done";
