@@ -106,7 +106,7 @@ struct MastershipBuilder {
 
 /// Returns the periods that `events` describe, oldest first. The last period lasts until `end`, or
 /// until the last event if `end` is `None`.
-pub(crate) fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
+pub fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
     let mut builder = MastershipBuilder::of(events);
     let now = match end {
         Some(end) => Some(builder.instant(&end.time, end.uptime_ms)),

@@ -28,7 +28,7 @@ struct Excerpt {
 ///
 /// If the read times out after more than `KEPT_BYTES` have arrived, the part that was read is
 /// returned instead of an error.
-pub(super) fn read(source: &mut dyn BufRead, request: &HttpRequest<'_>) -> io::Result<Vec<u8>> {
+pub fn read(source: &mut dyn BufRead, request: &HttpRequest<'_>) -> io::Result<Vec<u8>> {
     let mut excerpt = Excerpt::default();
     let outcome = if request.is_chunked {
         excerpt.read_chunks(source)

@@ -24,7 +24,7 @@
 pub(crate) mod haproxy_agent;
 pub(crate) mod stream;
 pub(crate) mod sockets;
-mod body_excerpt;
+pub mod body_excerpt;
 pub mod event_loop;
 pub(crate) mod process_stats;
 pub mod host_header;

@@ -1,7 +1,7 @@
 //! Properties that the parsers must have for any input. The unit tests and the fuzzers share them.
 //!
 //! Each submodule defines a `Target`. Its `check` function passes bytes to a parser, and panics if
-//! a property is violated. `check` opens no sockets, and follows no path in its input.
+//! a property is violated. `check` follows no path or address in its input.
 //!
 //! Two drivers generate inputs from a target's `seeds` and `words`:
 //! - `cargo test` applies mutations with a fixed random seed (see the module `search`).
@@ -14,6 +14,7 @@
 use test_common::{any, sample};
 
 mod answers;
+mod backup;
 mod cluster_yaml;
 mod command_line;
 mod control;
@@ -21,6 +22,7 @@ mod env_file;
 mod frames;
 mod yaml_styles;
 mod hello;
+mod history;
 mod http;
 mod import;
 mod join;
@@ -30,9 +32,12 @@ mod node_yaml;
 mod yaml_edit;
 mod record;
 mod redis_conf;
+mod replies;
 mod resp;
 mod roll_call;
+mod service_yaml;
 mod token;
+mod web_body;
 mod words;
 
 #[cfg(test)]
@@ -53,7 +58,7 @@ pub(crate) struct Target {
 }
 
 /// All fuzz targets.
-pub(crate) const TARGETS: [Target; 23] = [
+pub(crate) const TARGETS: [Target; 30] = [
     answers::TARGET,
     frames::TARGET,
     hello::TARGET,
@@ -77,6 +82,13 @@ pub(crate) const TARGETS: [Target; 23] = [
     import::monitors::GATUS,
     import::monitors::KUMA,
     import::monitors::OTHERS,
+    service_yaml::TARGET,
+    backup::TARGET,
+    history::TARGET,
+    web_body::TARGET,
+    replies::HTTP,
+    replies::SMTP,
+    replies::RDAP,
 ];
 
 /// Fragments of JSON that the fuzzer inserts into its inputs.

@@ -1,6 +1,8 @@
 //! Fuzz target for a node's state file. An accepted file must be complete and consistent, and must
 //! survive a round trip.
 
+use quorate_protocol::durable::Durable;
+use quorate_protocol::membership::ClusterConfig;
 use quorate_settings::cluster;
 use quorate_wire::codec::hash_of;
 use quorate_wire::record::{RecordError, decode, encode};
@@ -13,27 +15,23 @@ use super::{JSON_WORDS, Target};
 
 pub(super) const TARGET: Target = Target { name: "record", check, seeds, words: &JSON_WORDS };
 
+const MAGIC: &str = "quorate-state";
+
 /// Checks `bytes` twice: unchanged, and with the checksum and the hashes corrected to match the
 /// content. A fuzzer would never find the correct values by itself.
 fn check(bytes: &[u8]) -> bool {
     let is_accepted = check_file(bytes);
+    check_file(&with_true_sums(MAGIC, bytes)) || is_accepted
+}
 
-    // The first line is the header with the checksum, and the rest is the content.
-    let Some(header_end) = bytes.iter().position(|byte| *byte == b'\n') else {
-        return is_accepted;
-    };
-    let repaired = sealed(&with_true_hashes(&bytes[header_end + 1..]));
-    let is_accepted_repaired = check_file(&repaired);
-    is_accepted || is_accepted_repaired
+/// Parses the cluster.yaml in a stored file, as the daemon does.
+pub(super) fn parse_config(body: &str) -> Result<ClusterConfig, String> {
+    cluster::parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }
 
 /// Decodes one state file and checks its invariants. Returns whether the file was accepted.
 fn check_file(bytes: &[u8]) -> bool {
-    let decode_file = |bytes: &[u8]| {
-        decode(bytes, &|body| {
-            cluster::parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
-        })
-    };
+    let decode_file = |bytes: &[u8]| decode(bytes, &parse_config);
 
     let durable = match decode_file(bytes) {
         Ok(durable) => durable,
@@ -63,9 +61,12 @@ fn check_file(bytes: &[u8]) -> bool {
     true
 }
 
-/// Returns a state file that consists of `content` and a header line with the correct checksum.
-pub(super) fn sealed(content: &[u8]) -> Vec<u8> {
-    [format!("quorate-state 1 {}\n", hash_of(content)).as_bytes(), content].concat()
+/// Returns `file` with the hashes that match its content, and with a new header line that begins
+/// with `magic` and has the correct checksum.
+pub(super) fn with_true_sums(magic: &str, file: &[u8]) -> Vec<u8> {
+    let content = file.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
+    let content = with_true_hashes(content);
+    [format!("{magic} 1 {}\n", hash_of(&content)).as_bytes(), &content].concat()
 }
 
 /// Returns the JSON `content` with the `hash` fields of `accepted` and `committed` recomputed from
@@ -90,13 +91,17 @@ fn with_true_hashes(content: &[u8]) -> Vec<u8> {
     value.to_string().into_bytes()
 }
 
-fn seeds() -> Vec<Vec<u8>> {
+/// Returns sample states, which are the same on every call.
+pub(super) fn states() -> Vec<Durable> {
     let mut any = Any::from_seed(2);
     any.near.documents = vec![document(SHOP), document(LATER)];
+    (0..6).map(|_| any.durable()).collect()
+}
 
-    let mut seeds: Vec<_> = (0..6).map(|_| encode(&any.durable())).collect();
+fn seeds() -> Vec<Vec<u8>> {
+    let mut seeds: Vec<_> = states().iter().map(encode).collect();
     // A file in an unknown format version, and a file with a valid header but no fields.
     seeds.push(b"quorate-state 2 00\n{}\n".to_vec());
-    seeds.push(sealed(b"{}\n"));
+    seeds.push(with_true_sums(MAGIC, b"\n{}"));
     seeds
 }

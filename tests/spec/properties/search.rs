@@ -142,6 +142,41 @@ fn any_other_imported_file_gives_valid_checks_or_is_rejected() {
 }
 
 #[test]
+fn any_service_file_keeps_its_meaning_or_gives_an_error_with_a_valid_position() {
+    search("service_yaml");
+}
+
+#[test]
+fn any_backup_is_consistent_or_rejected() {
+    search("backup");
+}
+
+#[test]
+fn any_history_file_is_read_and_copied_without_its_damaged_parts() {
+    search("history");
+}
+
+#[test]
+fn no_body_of_a_web_request_gives_an_invalid_file_or_reveals_a_secret() {
+    search("web_body");
+}
+
+#[test]
+fn any_http_reply_gives_a_result_that_is_safe_to_show() {
+    search("http_reply");
+}
+
+#[test]
+fn a_mail_is_delivered_only_if_the_server_has_accepted_it() {
+    search("smtp_reply");
+}
+
+#[test]
+fn any_rdap_reply_gives_a_result_that_is_safe_to_show() {
+    search("rdap_reply");
+}
+
+#[test]
 fn every_target_has_a_test_and_every_folder_of_saved_inputs_has_a_target() {
     let source = include_str!("search.rs");
     for Target { name, .. } in TARGETS {

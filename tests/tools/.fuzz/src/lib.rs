@@ -8,6 +8,14 @@ use std::path::Path;
 #[allow(dead_code, reason = "the tests use all of it; the targets use a part")]
 mod properties;
 
+/// The helpers of the tests that the checks use.
+#[path = "../../../support"]
+#[allow(dead_code, reason = "the tests use all of it; the targets use a part")]
+mod support {
+    pub(crate) mod contacts;
+    pub(crate) mod stub_server;
+}
+
 /// Makes one fuzz target.
 #[macro_export]
 macro_rules! target {
