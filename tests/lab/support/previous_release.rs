@@ -7,7 +7,7 @@ use crate::support::command::run;
 use crate::support::skipping::skip;
 
 /// The releases from which contrib/doc/upgrade.md promises a rolling upgrade.
-pub(crate) const SUPPORTED: [&str; 2] = ["1.1.0", "1.0.0"];
+pub(crate) const SUPPORTED: [&str; 2] = ["1.2.0", "1.1.0"];
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previous-release");
 /// The script's exit code if the release has not been built, or if git does not have its commit.

@@ -32,6 +32,12 @@ exec sleep 3600
 const JOB: &str = r#"echo "$QUORATE_NODE $QUORATE_JOB" >>"$0/jobs""#;
 
 #[test]
+fn upgrading_from_1_2_0_with_a_small_witness_loses_and_repeats_nothing() {
+    let (Some(full), Some(small)) = (program("1.2.0"), small_program("1.2.0")) else { return };
+    upgrade_from(&full, &small);
+}
+
+#[test]
 fn upgrading_from_1_1_0_with_a_small_witness_loses_and_repeats_nothing() {
     let (Some(full), Some(small)) = (program("1.1.0"), small_program("1.1.0")) else { return };
     upgrade_from(&full, &small);
