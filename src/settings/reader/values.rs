@@ -320,10 +320,7 @@ impl<'a> Field<'a> {
         if path.is_absolute() {
             return Ok(path);
         }
-
-        let message =
-            format!("{} is `{}`, which is not an absolute path", self.name(), path.display());
-        Err(self.problem(message).hint("write the full path, starting with /"))
+        Err(self.invalid("an absolute path", "write the full path, starting with /"))
     }
 }
 

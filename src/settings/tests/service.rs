@@ -205,6 +205,7 @@ fn a_key_of_a_program_is_refused_if_it_would_not_work_as_written() {
         ("command: [/w], env: {QUORATE_TERM: a}", "reserved"),
         ("command: [/w], env: [A=b]", "run.env.NAME=VALUE"),
         ("command: [/w], dir: srv", "not an absolute path"),
+        (r#"command: [/w], dir: "a\nb""#, r"is `a\nb`, which"),
         ("command: [/w], signal: STOP", "TERM, INT"),
         ("unit: w, log: /l", "cannot be used together with `unit`"),
         ("start: [/w], env_file: /e", "only a step with `command`"),
