@@ -231,11 +231,11 @@ def with_word(pids: list[int], word: str) -> list[int]:
 
 
 @contextlib.contextmanager
-def hosts(init):
+def hosts(init, shared=()):
     started = []
     try:
         for name, machine in zip(NAMES, network(len(NAMES))):
-            started.append(Host(name, machine, init, {"QUORATE_LAB_ROOT": str(debian())}))
+            started.append(Host(name, machine, init, {"QUORATE_LAB_ROOT": str(debian())}, shared))
         yield started
     finally:
         for host in started:
