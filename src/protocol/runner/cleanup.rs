@@ -20,10 +20,7 @@
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
-use alloc::sync::Arc;
-
 use crate::data::backoff::restart_pause;
-use crate::data::time::as_ms;
 use crate::data::types::Moment;
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, RunId, StepFailure, StepOrder};
@@ -204,7 +201,7 @@ impl Cleanup {
         if !is_running
             && let Some(next) = self.pending.iter_mut().rfind(|it| it.attempt == Attempt::Due)
         {
-            let id = round.begin_run(StepOrder::CleanUp(next.with_present_limit(definition)));
+            let id = round.begin_run(StepOrder::CleanUp(next.applied.clone()));
             next.attempt = Attempt::Running(id);
         }
 
@@ -257,18 +254,6 @@ impl PendingStop {
             Attempt::Running(id) | Attempt::Abandoned(id) => Some(id),
             Attempt::Due | Attempt::Paused => None,
         }
-    }
-
-    /// Returns the step with the `stop` time of the present service file, if that file still has the
-    /// step. The operator may have lowered or raised that time since the start (R298).
-    fn with_present_limit(&self, definition: Option<&Definition>) -> AppliedStep {
-        let mut applied = self.applied.clone();
-        if let Some(definition) = definition
-            && definition.steps(applied.context.role).contains(&applied.step)
-        {
-            Arc::make_mut(&mut applied.context).stop_ms = as_ms(definition.stop);
-        }
-        applied
     }
 
     /// Whether to give up running this step's `stop` (R138). This requires that an operator has

@@ -206,41 +206,6 @@ fn a_child_that_got_no_signal_is_killed_at_the_deadline_and_that_is_an_event() {
 
 /// R298
 #[test]
-fn a_lowered_stop_also_limits_the_repetition_of_a_hanging_stop_command() {
-    let mut scene = ServiceCluster::new();
-    let hanging = "[/bin/sh, -c, ': >STEP.hangs; exec sleep 1000']";
-    let master = scene.start(&format!("run: {{start: [STEP, a], stop: {hanging}}}\nstop: 1h"));
-    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
-
-    let node = scene.node(master);
-    let log = File::create(scene.file("transfer.log")).unwrap();
-    let transfer = node.line(&["transfer", scene.name((master + 1) % 3)]);
-    let _transfer = Running::start(&node.prefix, transfer, log);
-    eventually("the stop hangs", || scene.file("step.hangs").exists().then_some(()));
-
-    // The move is cancelled, and the same node starts the service again.
-    assert_eq!(node.ask(&["service", "set", "web", "stop=1s"]).code, 0);
-    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
-    (0..3).for_each(|index| scene.kill_everything(index));
-}
-
-/// R298
-#[test]
-fn a_raised_stop_lets_the_repetition_of_a_slow_stop_command_finish() {
-    let mut scene = ServiceCluster::new();
-    let slow = "[/bin/sh, -c, '[ -e STEP.free ] || sleep 1000; sleep 3; : >STEP.stopped']";
-    let master = scene.start(&format!("run: {{start: [STEP, a], stop: {slow}}}\nstop: 1s"));
-    let node = scene.node(master);
-    node.ask(&["service", "stop", "web"]);
-    eventually("the stop fails", || node.log().contains("trying again").then_some(()));
-
-    scene.order("step.free");
-    assert_eq!(node.ask(&["service", "set", "web", "stop=1m"]).code, 0);
-    eventually("the stop finishes", || scene.file("step.stopped").exists().then_some(()));
-}
-
-/// R298
-#[test]
 fn a_stopped_service_is_waiting_for_a_worker_until_a_lowered_stop_ends_that_worker() {
     let mut scene = ServiceCluster::new();
     let worker =
