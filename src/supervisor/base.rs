@@ -98,13 +98,14 @@ impl SupervisorBase {
 
     /// Makes one attempt to kill all supervised processes. It first kills the control group, unless
     /// the supervisor is in that group itself. A process may have left the group, so it then also
-    /// kills all descendants of the supervisor.
+    /// kills all descendants of the supervisor, beginning with those that need no scan of /proc.
     pub(super) fn kill(&self) {
         if let Some(cgroup) = &self.cgroup
             && let Err(error) = cgroup.kill()
         {
             log::debug!("cannot kill the control group: {error}");
         }
+        self.tree.kill_detached_groups();
         self.tree.kill();
     }
 

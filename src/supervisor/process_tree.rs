@@ -13,7 +13,7 @@ use quorate_system::kill::{self, Killable};
 use quorate_system::procfs::{self, Process, Snapshot};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group,
+    Pid, Signal, WaitOptions, WaitStatus, getpgid, getpid, kill_process, kill_process_group,
     set_child_subreaper, wait, waitpid,
 };
 
@@ -134,6 +134,27 @@ impl ProcessTree {
         // The scan finds nothing if memory is exhausted, because listing a directory needs a buffer.
         if !has_found_any {
             self.kill_children();
+        }
+    }
+
+    /// Kills the process groups of the first direct children that are in another session, such as
+    /// what a hook has left behind. This takes no scan of /proc, which is slow on a busy machine and
+    /// can miss a process that keeps forking and exiting.
+    ///
+    /// No process can join an existing session (setsid(2)), so such a group has only descendants,
+    /// provided that this process has started the whole tree itself, as a supervisor has.
+    pub(crate) fn kill_detached_groups(&self) {
+        let mut buffer = [0; 512];
+        // Errors are ignored, because `reap` shows later whether a process is still alive.
+        let Ok(children) = procfs::first_children_of(self.root, &mut buffer) else { return };
+        let own_session = procfs::session_of(self.root);
+        for child in children {
+            // The session is read first, because the child may be about to leave ours.
+            if procfs::session_of(child).is_some_and(|session| Some(session) != own_session)
+                && let Ok(group) = getpgid(Pid::from_raw(child))
+            {
+                kill_process_group(group, Signal::KILL).ok();
+            }
         }
     }
 

@@ -56,8 +56,8 @@ struct RunSupervisor<'a> {
     main: Pid,
     /// The connection to the launcher that executes CMD.
     start: LauncherConnection,
-    /// Kills CMD's process group if this process dies. At an orderly exit, the group is empty.
-    _kill_switch: KillSwitch,
+    /// Kills CMD's process group when it is dropped, or if this process dies.
+    kill_switch: Option<KillSwitch>,
     /// Whether the client has closed the channel.
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
@@ -155,7 +155,7 @@ impl<'a> RunSupervisor<'a> {
             backoff: KillBackoff::default(),
             main,
             start,
-            _kill_switch: kill_switch,
+            kill_switch: Some(kill_switch),
             client_is_gone: false,
             main_has_ended: false,
             planned_exit_from,
@@ -180,7 +180,7 @@ impl<'a> RunSupervisor<'a> {
             match action {
                 StopAction::Idle => {}
                 StopAction::Ask => self.ask_to_stop(),
-                StopAction::Kill => self.base.kill(),
+                StopAction::Kill => self.kill(),
             }
 
             if self.reap() == Left::Nothing && self.group().is_none_or(Cgroup::is_empty) {
@@ -208,6 +208,13 @@ impl<'a> RunSupervisor<'a> {
         } else {
             self.base.tree.signal(&[signal, Signal::CONT]);
         }
+    }
+
+    /// Makes one attempt to kill all processes. CMD's own process group goes first, because the
+    /// search for the others is slow on a busy machine.
+    fn kill(&mut self) {
+        drop(self.kill_switch.take());
+        self.base.kill();
     }
 
     fn signal_main(&self, signal: Signal) {

@@ -1,4 +1,5 @@
-//! Tests of what the kernel kills when all of quorate is killed and nothing restarts it.
+//! Tests of what is killed as a process group: when all of quorate is killed and nothing restarts
+//! it, and when a supervisor is too slow to search for processes.
 //!
 //! A *wrapper* is a script that starts its *worker* without `exec`, so the worker does not get the
 //! parent-death signal. The nodes have no control groups, through which another test's supervisor
@@ -6,17 +7,18 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
-use quorate_system::procfs::{Process, children_of};
+use quorate_system::procfs::{Process, children_of, status_value};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use super::without_cgroups::{kill_all, start, uncontained};
 use crate::lab::support::network::require;
 use crate::support::cluster_builder::ClusterBuilder;
-use crate::support::command::{make_executable, run};
+use crate::support::command::{Running, make_executable, run};
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::{child_of, eventually};
-use crate::support::run_cluster::RunCluster;
+use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::services::{ServiceCluster, is_ready};
 use crate::support::skipping::skip;
 
@@ -110,6 +112,17 @@ fn kill_during(hook: &str) -> Option<(RunCluster, i32)> {
     Some((stage, worker))
 }
 
+/// Makes each attempt of `supervisor` to list /proc hang, until the result is dropped.
+fn stall_scans_of(supervisor: Pid) -> Running {
+    let pid = supervisor.as_raw_pid().to_string();
+    let options = "-qo /dev/null -P /proc -e inject=getdents64:delay_enter=600s -p".split(' ');
+    let tracer = Running::of(Command::new("strace").args(options).arg(&pid).spawn().unwrap());
+    eventually("strace has attached", || {
+        status_value(&pid, "TracerPid").filter(|tracer| tracer != "0")
+    });
+    tracer
+}
+
 /// F99
 #[test]
 fn the_worker_of_quorate_run_and_of_a_job_dies_with_quorate() {
@@ -171,6 +184,36 @@ fn the_worker_of_an_unfinished_master_hook_dies_with_quorate() {
 fn the_worker_of_an_unfinished_cleanup_outlives_quorate() {
     let Some((stage, _)) = kill_during("backup") else { return };
     assert_keeps_working(&stage);
+}
+
+/// The daemon is stopped, so that only the supervisor can kill the worker.
+#[test]
+fn a_supervisor_kills_the_worker_of_a_program_before_it_scans_the_processes() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some((mut stage, wrapper)) = founded("") else { return };
+    stage.cluster.start();
+    stage.cluster.await_settled();
+    let client = start(&stage, &[], "alpha", &[], &[&wrapper, "waits"]);
+    let worker = await_worker(&stage);
+
+    let _tracer = stall_scans_of(keeper_of(client.pid()));
+    stage.cluster.nodes[0].signal(Signal::STOP);
+    kill_process(client.pid(), Signal::KILL).unwrap();
+    await_death(worker);
+}
+
+#[test]
+fn a_supervisor_kills_what_a_hook_has_left_before_it_scans_the_processes() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some((mut stage, _)) = founded("hooks:\n  master: [WRAPPER, leaves]\n") else { return };
+    stage.cluster.start();
+    stage.cluster.await_settled();
+    let worker = await_worker(&stage);
+
+    let _tracer = stall_scans_of(child_of(stage.cluster.nodes[0].pid(), "hooks.lock"));
+    assert_keeps_working(&stage);
+    stage.cluster.crash("alpha");
+    await_death(worker);
 }
 
 /// strace delays each new pair of sockets by a second, in which a launcher that did not wait would
