@@ -93,7 +93,7 @@ impl ProcessTree {
 
     /// Returns the names of the first few living processes, for a message.
     pub fn names(&self) -> String {
-        describe(&self.find())
+        describe(&self.find(Snapshot::take()))
     }
 
     /// Returns whether the process `pid` is excluded from the tree. `session` is `None` if the
@@ -107,12 +107,12 @@ impl ProcessTree {
     /// Kills all descendants of the processes `roots`. The caller must have stopped the roots, so
     /// that they cannot fork meanwhile.
     pub(crate) fn kill_below(roots: &[i32]) {
-        kill_all(|| living_below(roots, |_| false));
+        kill_all(|| living_below(Snapshot::take(), roots, |_| false));
     }
 
-    /// Sends each of `signals` in turn to all processes that a single scan of /proc finds.
-    pub fn signal(&self, signals: &[Signal]) {
-        let found = self.find();
+    /// Sends each of `signals` in turn to all processes of the tree that `scan` has found.
+    pub fn signal(&self, scan: io::Result<Snapshot>, signals: &[Signal]) {
+        let found = self.find(scan);
         for signal in signals {
             for process in &found {
                 // Errors are ignored, because `reap` shows later whether a process is still alive.
@@ -126,7 +126,7 @@ impl ProcessTree {
     pub fn kill(&self) {
         let mut has_found_any = false;
         kill_all(|| {
-            let found = self.find();
+            let found = self.find(Snapshot::take());
             has_found_any |= !found.is_empty();
             found
         });
@@ -196,19 +196,23 @@ impl ProcessTree {
         if are_spared { Left::Nothing } else { Left::Something }
     }
 
-    /// Returns the living processes of the tree that a single scan of /proc finds.
-    fn find(&self) -> Vec<Process> {
-        living_below(&[self.root], |it| self.spares(it.pid, it.parent, Some(it.session)))
+    /// Returns the living processes of the tree that `scan` has found.
+    fn find(&self, scan: io::Result<Snapshot>) -> Vec<Process> {
+        living_below(scan, &[self.root], |it| self.spares(it.pid, it.parent, Some(it.session)))
     }
 }
 
-/// Returns all living descendants of `roots` that a single scan of /proc finds.
+/// Returns all living descendants of `roots` that `scan` has found, or none if it has failed.
 ///
 /// If /proc hides processes, only the direct children of a root are found. That is enough for
 /// killing them all: when the children die, the grandchildren are reparented to the root, and the
 /// next call finds them.
-fn living_below(roots: &[i32], is_spared: impl Fn(&Process) -> bool) -> Vec<Process> {
-    let Ok(mut snapshot) = Snapshot::take() else { return Vec::new() };
+fn living_below(
+    scan: io::Result<Snapshot>,
+    roots: &[i32],
+    is_spared: impl Fn(&Process) -> bool,
+) -> Vec<Process> {
+    let Ok(mut snapshot) = scan else { return Vec::new() };
     for root in roots {
         snapshot.add_hidden_children(*root);
     }

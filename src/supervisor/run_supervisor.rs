@@ -13,6 +13,7 @@ use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
 use quorate_system::kill_switch::KillSwitch;
+use quorate_system::procfs::Snapshot;
 use rustix::event::{PollFd, PollFlags};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
@@ -173,13 +174,15 @@ impl<'a> RunSupervisor<'a> {
     fn supervise(&mut self) -> u8 {
         loop {
             let now = crate::now();
-            self.read_commands();
-
-            let action = self.schedule.next_action(now);
+            let action = self.next_action(now);
             self.report_ending();
             match action {
                 StopAction::Idle => {}
-                StopAction::Ask => self.ask_to_stop(),
+                StopAction::Ask => {
+                    self.ask_to_stop();
+                    // The time to kill may have come meanwhile.
+                    continue;
+                }
                 StopAction::Kill => self.kill(),
             }
 
@@ -197,17 +200,28 @@ impl<'a> RunSupervisor<'a> {
         }
     }
 
+    /// Executes the waiting commands, and then returns the action that is due at `now`.
+    fn next_action(&mut self, now: Moment) -> StopAction {
+        self.read_commands();
+        self.schedule.next_action(now)
+    }
+
     /// Sends the request to stop. If the main process has exited by itself, it cannot pass the
     /// request on, so the processes that it has left behind get the signal.
-    fn ask_to_stop(&self) {
+    ///
+    /// The search for the processes is abandoned when the time to kill them has come.
+    fn ask_to_stop(&mut self) {
         let signal = signal_of(self.stop_request.signal);
         // A stopped process must be resumed, or it could not handle the signal.
-        if self.stop_request.to == SignalTarget::First && !self.main_has_ended {
+        let signals = if self.stop_request.to == SignalTarget::First && !self.main_has_ended {
             self.signal_main(signal);
-            self.base.tree.signal(&[Signal::CONT]);
+            [Signal::CONT].as_slice()
         } else {
-            self.base.tree.signal(&[signal, Signal::CONT]);
-        }
+            &[signal, Signal::CONT]
+        };
+
+        let scan = Snapshot::take_unless(|| self.next_action(crate::now()) == StopAction::Kill);
+        self.base.tree.signal(scan, signals);
     }
 
     /// Makes one attempt to kill all processes. CMD's own process group goes first, because the
@@ -268,7 +282,7 @@ impl<'a> RunSupervisor<'a> {
             // The user has suspended the program with Ctrl-Z. Resume it at once, because a
             // suspended program cannot handle `SIGTERM` and exit cleanly. Resuming it only at the
             // deadline is not enough, since this supervisor might have died by then.
-            self.base.tree.signal(&[Signal::CONT]);
+            self.base.tree.signal(Snapshot::take(), &[Signal::CONT]);
         }
 
         left

@@ -128,8 +128,17 @@ pub struct Snapshot {
 impl Snapshot {
     /// Scans /proc once.
     pub fn take() -> io::Result<Self> {
+        Self::take_unless(|| false)
+    }
+
+    /// Scans /proc once, but fails as soon as `is_too_late` returns true. A scan can take seconds on
+    /// a busy machine with many processes.
+    pub fn take_unless(mut is_too_late: impl FnMut() -> bool) -> io::Result<Self> {
         let mut snapshot = Self::default();
         for entry in fs::read_dir("/proc")? {
+            if is_too_late() {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
             let name = entry?.file_name();
             let Some(pid) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
             match Process::read(pid) {

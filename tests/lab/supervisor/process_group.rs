@@ -23,12 +23,13 @@ use crate::support::services::{ServiceCluster, is_ready};
 use crate::support::skipping::skip;
 
 /// The wrapper and its worker. With `waits`, the wrapper runs as long as the worker. With `leaves`,
-/// the wrapper exits at once. The worker appends its id to the shared log until the test removes the
-/// directory.
+/// the wrapper exits at once. With `obeys`, it appends 0 to the shared log on SIGTERM. The worker
+/// appends its id to that log until the test removes the directory.
 const WRAPPER: &str = r#"#!/bin/sh
 case $1 in
 waits) "$0" works; exit ;;
 leaves) "$0" works > /dev/null 2>&1 & ;;
+obeys) trap 'echo 0 >> "${0%/*}/shared"; exit' TERM; "$0" works & wait ;;
 works) trap '' HUP; while echo $$ >> "${0%/*}/shared"; do sleep 0.05; done ;;
 esac
 "#;
@@ -112,10 +113,10 @@ fn kill_during(hook: &str) -> Option<(RunCluster, i32)> {
     Some((stage, worker))
 }
 
-/// Makes each attempt of `supervisor` to list /proc hang, until the result is dropped.
-fn stall_scans_of(supervisor: Pid) -> Running {
+/// Delays system calls of `supervisor` as strace's `options` say, until the result is dropped.
+fn slow_down(supervisor: Pid, options: &str) -> Running {
     let pid = supervisor.as_raw_pid().to_string();
-    let options = "-qo /dev/null -P /proc -e inject=getdents64:delay_enter=600s -p".split(' ');
+    let options = options.split(' ').chain(["-qo", "/dev/null", "-p"]);
     let tracer = Running::of(Command::new("strace").args(options).arg(&pid).spawn().unwrap());
     eventually("strace has attached", || {
         status_value(&pid, "TracerPid").filter(|tracer| tracer != "0")
@@ -186,9 +187,10 @@ fn the_worker_of_an_unfinished_cleanup_outlives_quorate() {
     assert_keeps_working(&stage);
 }
 
-/// The daemon is stopped, so that only the supervisor can kill the worker.
+/// Each process adds ten seconds to a scan, which therefore takes longer than the test waits. The
+/// daemon and the client are stopped, so that only the supervisor can kill the worker.
 #[test]
-fn a_supervisor_kills_the_worker_of_a_program_before_it_scans_the_processes() {
+fn a_slow_scan_does_not_delay_the_kill_of_a_program() {
     let Some(()) = require(&["strace"]) else { return };
     let Some((mut stage, wrapper)) = founded("") else { return };
     stage.cluster.start();
@@ -196,21 +198,38 @@ fn a_supervisor_kills_the_worker_of_a_program_before_it_scans_the_processes() {
     let client = start(&stage, &[], "alpha", &[], &[&wrapper, "waits"]);
     let worker = await_worker(&stage);
 
-    let _tracer = stall_scans_of(keeper_of(client.pid()));
+    let _tracer = slow_down(keeper_of(client.pid()), "-e inject=?open,openat:delay_enter=10s");
     stage.cluster.nodes[0].signal(Signal::STOP);
-    kill_process(client.pid(), Signal::KILL).unwrap();
+    client.signal(Signal::STOP);
     await_death(worker);
 }
 
+/// The scan takes longer than one lease, but the node renews its lease meanwhile.
 #[test]
-fn a_supervisor_kills_what_a_hook_has_left_before_it_scans_the_processes() {
+fn a_slow_scan_does_not_turn_a_planned_stop_into_a_kill() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some((mut stage, wrapper)) = founded("") else { return };
+    stage.cluster.start();
+    stage.cluster.await_settled();
+    let client = start(&stage, &[], "alpha", &["--grace", "2m"], &[&wrapper, "obeys"]);
+    await_worker(&stage);
+
+    let options = "-P /proc -e inject=getdents64:delay_enter=6s:when=1";
+    let _tracer = slow_down(keeper_of(client.pid()), options);
+    stage.cluster.nodes[0].signal(Signal::TERM);
+    eventually("the program has handled SIGTERM", || stage.terms().contains(&0).then_some(()));
+}
+
+#[test]
+fn a_slow_scan_does_not_delay_the_kill_of_what_a_hook_has_left() {
     let Some(()) = require(&["strace"]) else { return };
     let Some((mut stage, _)) = founded("hooks:\n  master: [WRAPPER, leaves]\n") else { return };
     stage.cluster.start();
     stage.cluster.await_settled();
     let worker = await_worker(&stage);
 
-    let _tracer = stall_scans_of(child_of(stage.cluster.nodes[0].pid(), "hooks.lock"));
+    let supervisor = child_of(stage.cluster.nodes[0].pid(), "hooks.lock");
+    let _tracer = slow_down(supervisor, "-P /proc -e inject=getdents64:delay_enter=600s");
     assert_keeps_working(&stage);
     stage.cluster.crash("alpha");
     await_death(worker);
