@@ -149,7 +149,7 @@ impl Running {
     }
 
     /// Takes over `child`. A thread waits for its exit, so that `wait` can have a timeout.
-    pub(crate) fn of(mut child: Child) -> Self {
+    fn of(mut child: Child) -> Self {
         let pid = Pid::from_child(&child);
         let (sender, ended) = channel();
 

@@ -7,7 +7,6 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use quorate_system::procfs::{Process, children_of, status_value};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
@@ -116,8 +115,8 @@ fn kill_during(hook: &str) -> Option<(RunCluster, i32)> {
 /// Delays system calls of `supervisor` as strace's `options` say, until the result is dropped.
 fn slow_down(supervisor: Pid, options: &str) -> Running {
     let pid = supervisor.as_raw_pid().to_string();
-    let options = options.split(' ').chain(["-qo", "/dev/null", "-p"]);
-    let tracer = Running::of(Command::new("strace").args(options).arg(&pid).spawn().unwrap());
+    let strace = format!("strace -p {pid} {options}");
+    let tracer = Running::start(&[], strace.split(' '), fs::File::create("/dev/null").unwrap());
     eventually("strace has attached", || {
         status_value(&pid, "TracerPid").filter(|tracer| tracer != "0")
     });
