@@ -4,7 +4,7 @@ import contextlib
 import itertools
 import threading
 from collections.abc import Callable, Mapping
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from ..hosts import Host
 from .history import LAG_LIMIT, History, Loss, Write, now, tell
@@ -19,11 +19,21 @@ BURST_BYTES = LAG_LIMIT * 3 // 2
 Injection = Callable[[Host], Callable[[], object] | None]
 
 
+class Condition(NamedTuple):
+    """A setup that lasts for a whole round, including its recovery. It takes no random numbers from the round."""
+
+    name: str
+    # It applies to the seeds that leave this remainder when they are divided by `every`.
+    every: int
+    remainder: int
+    apply: Callable[[], contextlib.AbstractContextManager[None]]
+
+
 class Session(Protocol):
     """A connection to the address of the service. Every failure, and every refusal, is an OSError."""
 
-    def write(self, number: int, size: int) -> str:
-        """Stores the number with that many bytes, and publishes a message. Returns the name of the server's host."""
+    def write(self, number: int, size: int) -> Write:
+        """Stores the number with that many bytes, and publishes a message if the server permits that."""
 
     def numbers(self) -> set[int]:
         """All stored numbers."""
@@ -35,8 +45,9 @@ class Database(Protocol):
     hosts: list[Host]
     servers: list[Host]
     port: int
-    # What the server replicates for a write at least, beside its `size`.
-    overhead_bytes: int
+
+    def conditions(self) -> list[Condition]:
+        """Those that only this recipe has. They begin and end while all servers run."""
 
     def server_faults(self) -> Mapping[str, Injection]:
         """The faults of one server, by their kinds. They, and their repairs, are played only on a host with power."""
@@ -82,7 +93,7 @@ class Writer(threading.Thread):
     def write(self, session: Session) -> None:
         number, size = next(self.numbers), BURST_BYTES if self.wants_burst.is_set() else WRITE_BYTES
         self.wants_burst.clear()
-        write = Write(number, size + self.database.overhead_bytes, session.write(number, size))
+        write = session.write(number, size)
         has_paused = self.kept and write.at > max(self.kept[-1].at, self.quiet_until) + 2
         if not self.kept or write.host != self.kept[-1].host or has_paused:
             tell(f"{write.host} confirms writes")

@@ -1,21 +1,22 @@
 """Plays rounds of overlapping faults, heals them, and then judges the losses and the outage.
 
-A seed fixes the faults, their order and the pauses. Their targets are chosen by role, and the daemons are real, so a
-repetition is similar but not identical.
+A seed fixes the conditions, the faults, their order and the pauses. The targets are chosen by role, and the daemons are
+real, so a repetition is similar but not identical.
 """
 
 import collections
+import contextlib
 import random
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from ..hosts import Host, switch_off, switch_on
 from ..inits import INITS
 from ..machines import Machine
 from ..process import fail, until
 from .alerts import Alerts
-from .database import Database, Injection, Writer
+from .database import Condition, Database, Injection, Writer
 from .history import Fault, History, now, tell
 
 POWER = ("power_cut", "reboot")
@@ -34,6 +35,8 @@ LATE_S, LATE_CHANCE = 130, 0.01
 OPERATOR_DELAY_S = 60
 UNTOLD_MAX_S = 120
 RECOVERY_MAX_S = 420
+# As between two sites.
+SLOW_RATE = "8mbit"
 
 
 def address_of(machine: Machine) -> str:
@@ -51,6 +54,7 @@ class Driver:
         self.tally: collections.Counter[str] = collections.Counter()
         self.injections: dict[str, Injection] = {"power_cut": power_cut, "reboot": reboot, "transfer": transfer}
         self.injections |= dict.fromkeys(NETWORK, self.cut) | dict(database.server_faults())
+        self.conditions = [Condition("a slow link", 4, 2, self.slow_link), *database.conditions()]
 
     def play(self, seed: int, count: int) -> None:
         """Plays the round of `seed`, and those of the following seeds, until that makes `count` faults."""
@@ -58,16 +62,45 @@ class Driver:
         while len(self.history.faults) < count:
             tell(f"round {seed}")
             dice = random.Random(seed)
-            if seed % QUIET_ROUND_EVERY == 3:
-                self.play_quiet_round(dice)
-            else:
-                self.play_round(dice)
-            self.repair_all(dice)
-            self.await_recovery()
-            self.judge_losses()
+            with self.conditions_of(seed):
+                if seed % QUIET_ROUND_EVERY == 3:
+                    self.play_quiet_round(dice)
+                else:
+                    self.play_round(dice)
+                self.repair_all(dice)
+                self.await_recovery()
+                self.judge_losses()
             seed += 1
         self.writer.is_over.set()
         print(f"ok: {len(self.history.faults)} faults, {len(self.history.writes)} writes, {dict(self.tally)}")
+
+    @contextlib.contextmanager
+    def conditions_of(self, seed: int) -> Iterator[None]:
+        self.tally["rounds"] += 1
+        with contextlib.ExitStack() as stack:
+            for condition in (it for it in self.conditions if seed % it.every == it.remainder):
+                tell(f"with {condition.name}")
+                self.tally[f"rounds with {condition.name}"] += 1
+                stack.enter_context(condition.apply())
+            yield
+
+    @contextlib.contextmanager
+    def slow_link(self) -> Iterator[None]:
+        """Limits what each server sends to the others. htb does not delay the packets that match no filter."""
+        servers = self.database.servers
+        for host in servers:
+            lines = [
+                "qdisc add dev wire root handle 1: htb",
+                f"class add dev wire parent 1: classid 1:1 htb rate {SLOW_RATE} quantum 1514",
+            ]
+            for other in (it for it in servers if it is not host):
+                matches = f"match ip sport {self.database.port} 0xffff match ip dst {address_of(other.machine)}"
+                lines.append(f"filter add dev wire parent 1: protocol ip u32 {matches} flowid 1:1")
+            for line in lines:
+                host.machine.do("tc", *line.split())
+        yield
+        for host in servers:
+            host.machine.do("tc", "qdisc", "delete", "dev", "wire", "root")
 
     def primary_first(self, hosts: list[Host]) -> list[Host]:
         return sorted(hosts, key=lambda it: it.name != self.history.writes[-1].host)

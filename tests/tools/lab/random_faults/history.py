@@ -5,7 +5,7 @@ import time
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-# The limit that the pages set with `max_lag_on_failover`.
+# The floor of both recipes is at most so far below their position.
 LAG_LIMIT = 1 << 20
 # No successor may lack a write that was confirmed so long before the last one.
 AGE_LIMIT_S = 60

@@ -8,13 +8,15 @@ from collections.abc import Callable, Mapping
 
 from ..hosts import ADDRESS, Host, processes, send
 from ..process import until
-from .database import Injection
+from .database import Condition, Injection
 from .driver import NETWORK, POWER, address_of
-from .history import Fault, History, Loss, now, tell
+from .history import Fault, History, Loss, Write, now, tell
 
 SERVICE_FILE = "/etc/quorate/services/postgres.yaml"
 STREAMS = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'quorate_replica'"
-# The writes of this time come on top of the lag limit.
+# The records of the row, the message and the commit.
+OVERHEAD_BYTES = 140
+# The writes of this time come on top of what the floor allows.
 UNREPORTED_S = 5
 # A primary that is cut off from the other nodes also commits until its lease ends.
 UNREPORTED_WHEN_CUT_OFF_S = 9
@@ -45,13 +47,14 @@ class Session:
         finally:
             libpq.PQclear(result)
 
-    def write(self, number: int, size: int) -> str:
+    def write(self, number: int, size: int) -> Write:
         # Unlike a value in a row, a message is not compressed in the WAL.
-        return self.ask(f"""
+        host = self.ask(f"""
             INSERT INTO orders VALUES ({number});
             NOTIFY news, '{number}';
             SELECT current_setting('lab.host'), pg_logical_emit_message(true, 'lab', repeat('x', {size}))
         """)
+        return Write(number, size + OVERHEAD_BYTES, host)
 
     def numbers(self) -> set[int]:
         return set(map(int, self.ask("SELECT string_agg(id::text, ' ') FROM orders").split()))
@@ -64,8 +67,6 @@ class Postgres:
     """Each server has the name of its host as the setting `lab.host`. `client` has the page's connection settings."""
 
     port = 5432
-    # The records of the row, the message and the commit.
-    overhead_bytes = 140
 
     def __init__(self, hosts: list[Host], servers: list[Host], data: str, client: str) -> None:
         self.hosts = hosts
@@ -77,6 +78,9 @@ class Postgres:
         self.erasures = History()
         # When the operator has last accepted a loss.
         self.accepted_at = 0.0
+
+    def conditions(self) -> list[Condition]:
+        return []
 
     def server_faults(self) -> Mapping[str, Injection]:
         faults: list[Injection] = [restart, stop, shutdown, crash, crashed_child, self.empty_return]

@@ -5,14 +5,14 @@ import re
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ..hosts import ADDRESS, Host
 from ..process import until
-from .database import Injection
+from .database import Condition, Injection
 from .driver import address_of
-from .history import History, Loss, now, tell
+from .history import History, Loss, Write, now, tell
 from .redis_oracle import Reading, allowance
 from .redis_oracle_cases import judge_cases
 
@@ -21,6 +21,12 @@ PORT = 6379
 PASSWORD = "YOUR-PASSWORD"
 # Often enough to see the data of a restarted server before a primary overwrites it.
 READ_EVERY_S = 0.5
+CONFIG = "/etc/redis/redis.conf"
+MESSAGE_BYTES = 1000
+# What the server replicates at least for SETBIT and SET, beside the value.
+OVERHEAD_BYTES = 70
+# The same for PUBLISH, with its message.
+PUBLISH_BYTES = MESSAGE_BYTES + 30
 
 
 class Session:
@@ -33,15 +39,20 @@ class Session:
 
     def ask(self, *commands: str) -> Any:
         """Returns the last reply."""
+        self.send(*commands)
+        replies = [self.reply() for _ in commands]
+        return replies[-1]
+
+    def send(self, *commands: str) -> None:
         for words in map(str.split, commands):
             self.stream.write(f"*{len(words)}\r\n".encode())
             self.stream.writelines(f"${len(it)}\r\n{it}\r\n".encode() for it in words)
         self.stream.flush()
-        replies = [self.reply() for _ in commands]
-        return replies[-1]
 
     def reply(self) -> Any:
         line = self.stream.readline()
+        if line.startswith(b"-NOPERM"):
+            raise PermissionError(line)
         if line.startswith(b"-") or not line.endswith(b"\r\n"):
             raise ConnectionError(line)
         if line.startswith(b"*"):
@@ -52,9 +63,17 @@ class Session:
             raise ConnectionError("the reply is incomplete")
         return string[:-2]
 
-    def write(self, number: int, size: int) -> str:
-        writes = f"SETBIT orders {number} 1", f"SET filler {'x' * size}", f"PUBLISH news {'x' * 1000}"
-        return str(self.ask(*writes, "CONFIG GET syslog-ident")[1].decode())
+    def write(self, number: int, size: int) -> Write:
+        commands = f"SETBIT orders {number} 1", f"SET filler {'x' * size}", "CONFIG GET syslog-ident"
+        self.send(*commands, f"PUBLISH news {'x' * MESSAGE_BYTES}")
+        *_, (_, host) = [self.reply() for _ in commands]
+
+        # A message that the ACL rejects is not replicated.
+        replicated = size + OVERHEAD_BYTES
+        with contextlib.suppress(PermissionError):
+            self.reply()
+            replicated += PUBLISH_BYTES
+        return Write(number, replicated, host.decode())
 
     def read(self) -> Reading:
         return Reading(now(), self.ask("GET orders"))
@@ -71,8 +90,6 @@ class Redis:
     """Each server has the name of its host as its `syslog-ident`, and runs under systemd."""
 
     port = PORT
-    # The published message, and the words of the three commands.
-    overhead_bytes = 1100
 
     def __init__(self, hosts: list[Host], servers: list[Host], persistence: str) -> None:
         judge_cases()
@@ -88,6 +105,20 @@ class Redis:
                     self.readings[host.name].append(session.read())
                     time.sleep(READ_EVERY_S)
             time.sleep(READ_EVERY_S)
+
+    def conditions(self) -> list[Condition]:
+        return [Condition("an ACL without channels", 3, 1, self.without_channels)]
+
+    @contextlib.contextmanager
+    def without_channels(self) -> Iterator[None]:
+        """The line in the file keeps the ACL over a restart."""
+        for host in self.servers:
+            host.do(f"echo 'user default on >{PASSWORD} ~* resetchannels +@all' >>{CONFIG}")
+            set_channels(host, "resetchannels")
+        yield
+        for host in self.servers:
+            host.do(f"sed -i '/^user default /d' {CONFIG}")
+            set_channels(host, "allchannels")
 
     def server_faults(self) -> Mapping[str, Injection]:
         faults: list[Injection] = [restart, stop, crash, empty_return, wrong_password]
@@ -120,6 +151,16 @@ class Redis:
                 repair()
             return True
         return False
+
+
+def set_channels(host: Host, rule: str) -> None:
+    def is_set() -> bool:
+        with contextlib.suppress(OSError), contextlib.closing(Session(address_of(host.machine))) as session:
+            session.ask(f"ACL SETUSER default {rule}")
+            return True
+        return False
+
+    until(f"the server of {host.name} accepts `{rule}`", is_set, pause=0.5)
 
 
 def order(host: Host, command: str) -> None:

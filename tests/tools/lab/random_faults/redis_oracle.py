@@ -11,7 +11,7 @@ RESTARTS = (*POWER, "restart", "stop", "crash", "empty_return")
 # In an orderly reboot, quorate stops first, and the replicas catch up.
 CRASHES = tuple(it for it in RESTARTS if it != "reboot")
 UNREACHABLE = (*POWER, *NETWORK, "stop")
-# The writes of this time come on top of the lag limit.
+# The writes of this time come on top of what the floor allows.
 UNREPORTED_S = 5
 LATE_START_S = 120
 
