@@ -38,8 +38,8 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
 }
 
 #[test]
-fn a_standby_that_has_lacked_a_small_commit_for_a_minute_is_not_promoted() {
-    play("", &["two", "quiet_standby"]);
+fn a_standby_that_was_cut_off_for_a_minute_is_promoted_only_if_it_lacks_no_commit() {
+    play("", &["two", "quiet_standby", "complete_standby"]);
 }
 
 /// The seed has a transfer, a partition and a restart.
