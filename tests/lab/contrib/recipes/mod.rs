@@ -6,6 +6,7 @@
 mod vip;
 mod compose;
 mod dns;
+mod file_state;
 mod floating_ip;
 mod hetzner;
 mod hook_permissions;
