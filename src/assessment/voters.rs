@@ -283,8 +283,15 @@ impl Assessment<'_> {
                 Some(id) => {
                     let message = format!("{id} is on standby{end}");
                     let advice = format!("quorate online {id} ends that");
+                    let has_data = status.freshness.is_some();
+                    let detail =
+                        if has_data && status.master.as_ref().is_some_and(|it| it.id == *id) {
+                            ": it remains master until a handover would lose no data"
+                        } else {
+                            ": it is master only if no other node can be"
+                        };
                     Finding::expected(Code::HeldBack, message, advice)
-                        .with_detail(": it is master only if no other node can be")
+                        .with_detail(detail)
                         .about("standby")
                         .on(id)
                 }

@@ -46,8 +46,7 @@ struct Model<'a> {
     master: &'a str,
     /// Whether a failed master is replaced without an operator's request.
     is_automatic: bool,
-    /// Whether every possible successor is ruled out because its data lags by more than
-    /// `max_lag_on_failover`.
+    /// Whether every possible successor is ruled out because its data is too far behind the master's.
     is_lag_fatal: bool,
     /// The expected duration of a failover. It is used only in messages.
     failover_ms: u64,
@@ -350,7 +349,7 @@ impl<'a> Model<'a> {
         }
 
         if self.is_lag_fatal {
-            return "no successor is within max_lag_on_failover: NO master".to_owned();
+            return "no successor has recent enough data: NO master".to_owned();
         }
         "none of the remaining nodes may become master: NO master".to_owned()
     }

@@ -372,6 +372,18 @@ rules! {
     /// A node is not elected if its data is too far behind that of the lost master. Without this
     /// rule, it can be elected anyway (R98).
     LagOnFailover,
+    /// A node is not elected, and gets no handover, if its data is below the floor of the master's
+    /// position. Without this rule, only `max_lag_on_failover` applies (R98).
+    FloorBars,
+    /// Without `max_lag`, a voter refuses older data than its own for a while. Without this rule, it
+    /// votes for any data (R307).
+    NewestCopyWins,
+    /// A voter refuses older data only for a while, unless `max_lag` is set. Without this rule, it
+    /// refuses for ever (R307).
+    ObjectionEnds,
+    /// A handover that nothing forces allows no lag by default. Without this rule, only a transfer
+    /// is that strict (R308).
+    VoluntaryMoveLosesNothing,
     /// When a node's data falls too far behind, the master's data position is written to disk, so
     /// that the lag is still known after a restart. Without this rule, that write is skipped (R98).
     LagSurvivesRestart,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::absence::{ReplicaLinks, SILENCE_MAX_S, Stream};
+use super::kept_dump::KeptDump;
 
 /// The number of low bits of a position that hold the replication offset.
 const OFFSET_BITS: u32 = 44;
@@ -18,7 +18,7 @@ const LAST_PRIMARY_OFFSET: u64 = HALF_EPOCH - (1 << 32);
 const EPOCH_STEP_MAX: u64 = 100;
 const EPOCH_DIGITS_MAX: usize = 6;
 const TERM_DIGITS_MAX: usize = 18;
-/// How much later than a former replica the last primary may start without losing what it has saved.
+/// How much later than another server a server may start without losing what it has saved.
 const LATE_START_MAX: Duration = Duration::from_secs(120);
 
 /// One server's copy of the data.
@@ -53,9 +53,8 @@ impl Dataset {
 
     /// Returns `Greater` if this copy is newer than `other`, and `None` if their order is unknown.
     pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
-        let promotion = |it: &Self| (it.mark.epoch, it.mark.term);
-        if promotion(self) != promotion(other) {
-            return Some(promotion(self).cmp(&promotion(other)));
+        if self.promotion() != other.promotion() {
+            return Some(self.promotion().cmp(&other.promotion()));
         }
 
         let by_offset = self.progress().cmp(&other.progress());
@@ -75,13 +74,48 @@ impl Dataset {
         self.mark.node == node && (self.info.has_aof || !self.info.may_have_restarted)
     }
 
-    /// Returns whether the server of `node` was a replica, and has only just started.
+    /// Returns whether the server of `node` has only just started, and another server may have saved
+    /// more. `last_write` is the position of its latest write before the restart, if that is known.
     ///
     /// Its uptime is a difference of times of day, and a machine without a battery sets its clock
     /// after the boot. The uptime of the machine, `since_boot`, does not jump.
-    pub(crate) fn awaits_last_primary(&self, node: &str, since_boot: Duration) -> bool {
+    pub(crate) fn awaits_silent_servers(
+        &self,
+        node: &str,
+        since_boot: Duration,
+        last_write: Option<u64>,
+    ) -> bool {
+        let has_saved_all =
+            self.mark.node == node && last_write.is_some_and(|write| self.progress() >= write);
         let uptime = u64::try_from(self.info.uptime_s).map_or(since_boot, Duration::from_secs);
-        self.was_replica(node) && uptime.min(since_boot) < LATE_START_MAX
+        !self.has_whole_epoch(node) && !has_saved_all && uptime.min(since_boot) < LATE_START_MAX
+    }
+
+    /// Returns why the dump of `node` is kept if the copy of `master` replaces it. `None` means that
+    /// the master has all its writes. `master` is `None` if that server does not answer.
+    pub(crate) fn reason_to_keep(&self, node: &str, master: Option<&Self>) -> Option<KeptDump> {
+        if !self.info.has_keys {
+            return None;
+        }
+        let Some(master) = master else { return Some(KeptDump::Doubtful) };
+
+        if self.info.replication_id == master.info.former_replication_id {
+            if Some(self.info.offset) < master.info.fork_offset {
+                return None;
+            }
+            // A server that has stayed up may have its last writes only in memory.
+            let is_newer = self.was_replica(node) && self.info.may_have_restarted;
+            return Some(if is_newer { KeptDump::Newer } else { KeptDump::Doubtful });
+        }
+
+        let is_contained = self.promotion() == master.promotion()
+            && self.mark.epoch != 0
+            && (master.info.is_primary || self.compare(master).is_some_and(Ordering::is_le));
+        (!is_contained).then_some(KeptDump::Doubtful)
+    }
+
+    fn promotion(&self) -> (u64, u64) {
+        (self.mark.epoch, self.mark.term)
     }
 
     fn was_replica(&self, node: &str) -> bool {
@@ -152,7 +186,12 @@ pub struct ServerInfo {
     pub(super) has_disk_error: bool,
     /// Whether a connected replica has not confirmed all writes.
     pub(crate) has_lagging_replica: bool,
-    pub(crate) stream: Stream,
+    /// Names the history of the data. A promotion begins a new one.
+    pub(super) replication_id: String,
+    /// The history that the present one continues, and the first offset that differs from it
+    /// (`shiftReplicationId` in replication.c).
+    pub(super) former_replication_id: String,
+    fork_offset: Option<u64>,
     has_keys: bool,
     /// The size of the AOF, and the number of keys in each database.
     sizes: Vec<String>,
@@ -193,7 +232,12 @@ impl ServerInfo {
                 let is_online = name.starts_with("slave") && value.contains("state=online");
                 is_online && !value.contains(&caught_up)
             }),
-            stream: fields.stream(offset),
+            replication_id: fields
+                .text("master_replid")
+                .filter(|id| Self::is_replication_id(id))?
+                .to_owned(),
+            former_replication_id: fields.text("master_replid2").unwrap_or_default().to_owned(),
+            fork_offset: fields.number("second_repl_offset"),
             has_keys: fields.any(is_database),
             sizes: sizes
                 .filter_map(|(_, value)| value.split(',').next())
@@ -202,6 +246,11 @@ impl ServerInfo {
             offset,
             uptime_s: fields.number("uptime_in_seconds")?,
         })
+    }
+
+    /// Returns whether `text` has the form of a replication id, which is safe in the name of a file.
+    pub(super) fn is_replication_id(text: &str) -> bool {
+        text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
     }
 }
 
@@ -215,29 +264,6 @@ impl Fields<'_> {
 
     fn number<T: FromStr>(&self, wanted: &str) -> Option<T> {
         self.text(wanted)?.parse().ok()
-    }
-
-    /// Each replica has a line such as `slave0:ip=…,state=online,offset=7,lag=1`, where `lag` is the
-    /// time since its last confirmation.
-    fn stream(&self, offset: u64) -> Stream {
-        let number = |line: &str, key: &str| {
-            line.split(',').find_map(|it| it.strip_prefix(key)?.parse::<u64>().ok())
-        };
-        let is_live = |(name, line): &&(&str, &str)| {
-            name.starts_with("slave")
-                && line.contains("state=online")
-                && number(line, "lag=").is_some_and(|lag| lag <= SILENCE_MAX_S)
-        };
-        let live = self.0.iter().filter(is_live);
-        let confirmed = live.clone().map(|(_, line)| number(line, "offset=").unwrap_or_default());
-        let syncs = ["sync_full", "sync_partial_ok"].map(|name| self.number::<u64>(name));
-
-        let links = ReplicaLinks {
-            begun: syncs.into_iter().flatten().fold(0, u64::saturating_add),
-            open: self.number("connected_slaves").unwrap_or_default(),
-            live: live.count(),
-        };
-        Stream { offset, confirmed: confirmed.min().unwrap_or(offset), links }
     }
 
     fn any(&self, matches: impl Fn(&str, &str) -> bool) -> bool {

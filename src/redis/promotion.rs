@@ -29,7 +29,7 @@ pub(crate) enum Obstacle {
     Incomparable(String),
     Unreadable(String, String),
     EmptyBesideSilent(String),
-    AwaitsLastPrimary(String),
+    AwaitsSilent(String),
 }
 
 impl Verdict {
@@ -44,11 +44,13 @@ impl Verdict {
     }
 }
 
-/// Judges `own`, the copy of `node`, whose machine has been up for `since_boot`.
+/// Judges `own`, the copy of `node`, whose machine has been up for `since_boot`. `last_write` is the
+/// position of its latest write before a restart, if that is known.
 pub(crate) fn decide(
     own: &Dataset,
     node: &str,
     since_boot: Duration,
+    last_write: Option<u64>,
     others: &[Answer<'_>],
 ) -> Verdict {
     let obstacle_in = |(host, answer): &Answer<'_>| {
@@ -71,8 +73,8 @@ pub(crate) fn decide(
                 Some(Obstacle::EmptyBesideSilent(host))
             }
             Err(RedisError::NotListening(_)) => own
-                .awaits_last_primary(node, since_boot)
-                .then_some(Obstacle::AwaitsLastPrimary(host)),
+                .awaits_silent_servers(node, since_boot, last_write)
+                .then_some(Obstacle::AwaitsSilent(host)),
             Err(error) => Some(Obstacle::Unreadable(host, error.to_string())),
         }
     };
@@ -85,8 +87,8 @@ pub(crate) fn decide(
             && copies().chain([own]).all(|it| copy.compare(it).is_some_and(Ordering::is_ge))
     };
     // Another server that has had a link to a primary is promoted without this comparison. If it is
-    // not the newest, only the lag limits can keep its node from being elected.
-    let needs_lag_limits = copies().any(|it| !it.info.awaits_first_link && !is_newest(it));
+    // not the newest, only the floor can keep its node from being elected.
+    let needs_floor = copies().any(|it| !it.info.awaits_first_link && !is_newest(it));
 
     let withholds_position = match obstacle {
         // The last primary ranks first if it has forgotten its offset. If it were merely cut off,
@@ -96,8 +98,8 @@ pub(crate) fn decide(
             is_alone && own.ranks_first(node)
         }
         // Without a position this node could not be elected, and other services would wait too.
-        Some(Obstacle::AwaitsLastPrimary(_)) => needs_lag_limits,
-        Some(_) => needs_lag_limits || !copies().any(is_newest),
+        Some(Obstacle::AwaitsSilent(_)) => needs_floor,
+        Some(_) => needs_floor || !copies().any(is_newest),
     };
     let has_twin = copies().any(|it| own.compare(it) == Some(Ordering::Equal));
     Verdict { obstacle, withholds_position, has_twin }
@@ -132,10 +134,10 @@ impl fmt::Display for Obstacle {
                 "this server is empty, and {host} does not answer: start that server, or see \
                  redis.md"
             ),
-            Self::AwaitsLastPrimary(host) => write!(
+            Self::AwaitsSilent(host) => write!(
                 f,
-                "{host} does not answer, and the last primary may have saved more: this server \
-                 waits for two minutes from its start"
+                "{host} does not answer, and may have saved more: this server waits \
+                 for two minutes from its start"
             ),
         }
     }

@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs, io};
 
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_settings::host_port::HostPort;
 use quorate_system::{atomic_file, clock};
 use quorate_wire::environment;
 
-use super::absence::{AbsenceWatch, LAG_LIMIT};
 use super::client::{RedisClient, RedisError};
 use super::dataset::{Dataset, EpochMark, ServerInfo};
+use super::floor::SeenWrites;
+use super::kept_dump::KeptDump;
 use super::promotion::{self, Verdict};
 use super::server_config::NOWHERE;
 use super::settings::RedisSettings;
@@ -27,10 +29,6 @@ const EMPTY_WRITE: &[&str] = &["SETRANGE", KEY, "0", ""];
 /// counting bytes (`replicationCron` and `replicationFeedSlaves` in replication.c). Those replicas
 /// would never become outdated.
 const KEEP_BACKLOG: &[&str] = &["CONFIG", "SET", "repl-backlog-ttl", "0"];
-const FILLER_CHANNEL: &str = "quorate:filler";
-/// The size of one filler message, which fits into the send buffer of a socket. Together with their
-/// headers, the messages exceed `LAG_LIMIT`.
-const FILLER_MESSAGE_BYTES: usize = 4096;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The other servers get this time first, so that a machine that is off does not delay a handover to
@@ -59,8 +57,8 @@ pub struct Recipe<'a> {
     node: String,
     /// The file that has the mark, from the promotion to the demotion.
     mark_file: PathBuf,
-    /// The file that has the `AbsenceWatch`. A promotion and a demotion remove it.
-    absence_file: PathBuf,
+    /// The file that has the `SeenWrites`.
+    writes_file: PathBuf,
 }
 
 impl<'a> Recipe<'a> {
@@ -70,7 +68,7 @@ impl<'a> Recipe<'a> {
             server: client_of("127.0.0.1", settings, ANSWER_TIMEOUT),
             node: env::var(environment::NODE).unwrap_or_default(),
             mark_file: format!("/run/quorate-redis.{}", settings.config.port).into(),
-            absence_file: format!("/run/quorate-redis.{}.absence", settings.config.port).into(),
+            writes_file: format!("/run/quorate-redis.{}.writes", settings.config.port).into(),
         }
     }
 
@@ -92,7 +90,6 @@ impl<'a> Recipe<'a> {
         self.server
             .ask(&["REPLICAOF", "NO", "ONE"])
             .map_err(|error| self.settings.explain(&error))?;
-        remove_file(&self.absence_file)?;
         atomic_file::replace(&self.mark_file, format!("{mark}\n").as_bytes(), 0o644)
             .map_err(|error| file_error("write", &self.mark_file, &error))?;
 
@@ -103,6 +100,7 @@ impl<'a> Recipe<'a> {
             let config = &self.settings.config_path;
             note(&format!("make sure that {config} has `repl-backlog-ttl 0`: {why}"));
         }
+        self.guard_dump(|_| None, note);
         Ok(())
     }
 
@@ -123,7 +121,6 @@ impl<'a> Recipe<'a> {
             }
             note(&format!("cannot demote the server: {error}"));
         }
-        remove_file(&self.absence_file)?;
         remove_file(&self.mark_file)
     }
 
@@ -140,18 +137,23 @@ impl<'a> Recipe<'a> {
     }
 
     /// Makes the server a replica of the master's server, and waits for the copy.
-    pub fn follow(&mut self) -> Result<(), String> {
+    pub fn follow(&mut self, note: Note<'_>) -> Result<(), String> {
         let host = master_host()?;
         let port = self.settings.config.port.to_string();
         // The file remains if an operator has waived a failed `demote`.
         remove_file(&self.mark_file)?;
 
         let mut retries = 0;
+        let node = self.node.clone();
         loop {
+            let master = read_dataset(&mut client_of(&host, self.settings, FIRST_ANSWER_TIMEOUT));
+            self.guard_dump(|own| own.reason_to_keep(&node, master.as_ref().ok()), note);
+
             // This changes nothing if the server follows that primary already (`replicaofCommand`
             // in replication.c).
             let order = self.server.ask_once(&["REPLICAOF", &host, &port]);
             if order.is_ok() && self.check_replica().is_ok() {
+                self.guard_dump(|_| None, note);
                 return Ok(());
             }
 
@@ -166,6 +168,28 @@ impl<'a> Recipe<'a> {
                 });
             }
             self.pause(FOLLOW_INTERVAL);
+        }
+    }
+
+    /// Keeps a dump that has been replaced, and prepares to keep the present one if there is a
+    /// `reason`. A failure is only noted, because the server is needed in its role.
+    fn guard_dump(&mut self, reason: impl FnOnce(&Dataset) -> Option<KeptDump>, note: Note<'_>) {
+        // A server that does not answer has no history to compare, and during a copy it is changing.
+        let Ok(own) = read_dataset(&mut self.server) else { return };
+        if own.info.is_copying || own.info.is_loading {
+            return;
+        }
+
+        let dump = self.settings.config.dump();
+        match KeptDump::settle(&dump, &own.info) {
+            Ok(None) => {}
+            Ok(Some(kept)) => note(&format!("the replaced dump is kept as {}", kept.display())),
+            Err(error) => note(&file_error("keep", &dump, &error)),
+        }
+        if let Some(reason) = reason(&own)
+            && let Err(error) = reason.prepare(&dump, &own.info)
+        {
+            note(&file_error("keep", &dump, &error));
         }
     }
 
@@ -268,55 +292,27 @@ impl<'a> Recipe<'a> {
         Ok(())
     }
 
-    /// Reports the faults that the other probes tolerate, because no restart or move would help. On
-    /// the primary, this also makes absent replicas outdated.
+    /// Reports the faults that the other probes tolerate, because no restart or move would help.
     pub fn audit(&mut self) -> Result<(), String> {
-        if self.is_promoted()? {
-            match read_info(&mut self.server) {
-                Ok(info) if self.watch_absence(&info)? => self.publish_filler()?,
-                Err(error @ RedisError::Rejected(_)) => return Err(self.settings.explain(&error)),
-                Ok(_) | Err(_) => {}
-            }
+        if self.is_promoted()?
+            && let Err(error @ RedisError::Rejected(_)) = read_info(&mut self.server)
+        {
+            return Err(self.settings.explain(&error));
+        }
+        self.update_writes(|_| ())?;
+
+        let newer = KeptDump::Newer.path(&self.settings.config.dump());
+        if newer.exists() {
+            let newer = newer.display();
+            return Err(format!(
+                "{newer} may have writes that the primary lacks: move or delete it"
+            ));
         }
         self.settings.config.flaw.clone().map_or(Ok(()), Err)
     }
 
-    /// Records `info` if it is that of the promoted primary, and returns whether filler is due.
-    fn watch_absence(&self, info: &ServerInfo) -> Result<bool, String> {
-        if !info.is_primary || !self.is_promoted()? {
-            return Ok(false);
-        }
-
-        let now = Duration::from_nanos(clock::now().boot_ns).as_secs();
-        let replicas = self.settings.servers.len().saturating_sub(1);
-        AbsenceWatch::update(&self.absence_file, |watch| watch.observe(info.stream, replicas, now))
-            .map_err(|error| file_error("update", &self.absence_file, &error))
-    }
-
-    /// A published message counts in the replication offset, but changes no data, and is accepted at
-    /// `maxmemory` and below `min-replicas-to-write` too. Unlike PUBLISH, the SPUBLISH of Redis 7
-    /// reaches no subscriber of a pattern (`spublishCommand` in pubsub.c).
-    fn publish_filler(&mut self) -> Result<(), String> {
-        let is_old = matches!(
-            self.server.ask(&["SPUBLISH", FILLER_CHANNEL, ""]),
-            Err(RedisError::Refused(_))
-        );
-        let command = if is_old { "PUBLISH" } else { "SPUBLISH" };
-
-        let message = " ".repeat(FILLER_MESSAGE_BYTES);
-        for _ in 0..LAG_LIMIT / FILLER_MESSAGE_BYTES {
-            self.server.ask(&[command, FILLER_CHANNEL, &message]).map_err(|error| {
-                format!("a replica that lacks writes cannot be made outdated: {command}: {error}")
-            })?;
-        }
-        Ok(())
-    }
-
-    pub fn position(&mut self) -> Result<u64, String> {
+    pub fn position(&mut self) -> Result<PrintedPosition, String> {
         let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
-        // This probe runs every second, so it sees the last confirmation of a replica that leaves
-        // soon after a write. An error must not cost the position, and `audit` reports it.
-        self.watch_absence(&own.info).ok();
 
         if own.info.may_have_restarted
             && let Verdict { obstacle, withholds_position: true, .. } =
@@ -325,7 +321,23 @@ impl<'a> Recipe<'a> {
             let alone = "the server has forgotten its offset, and no other server answers";
             return Err(obstacle.map_or(alone.to_owned(), |it| it.to_string()));
         }
-        Ok(own.position(&self.node))
+
+        let value = own.position(&self.node);
+        let now = Duration::from_nanos(clock::now().boot_ns).as_secs();
+        let printed = self.update_writes(|writes| {
+            let floor = writes.observe(value, now);
+            if !own.info.may_have_restarted {
+                writes.note_no_restart();
+            }
+            PrintedPosition { value, floor: Some(floor), last_write: Some(writes.latest()) }
+        });
+        // An error must not cost the position, and `audit` reports it. All data then counts as old.
+        Ok(printed.unwrap_or(PrintedPosition { value, floor: Some(value), last_write: None }))
+    }
+
+    fn update_writes<T>(&self, change: impl FnOnce(&mut SeenWrites) -> T) -> Result<T, String> {
+        SeenWrites::update(&self.writes_file, change)
+            .map_err(|error| file_error("update", &self.writes_file, &error))
     }
 
     fn check_promotable(&mut self) -> Result<(), String> {
@@ -382,7 +394,9 @@ impl<'a> Recipe<'a> {
             others.clear();
         }
         let since_boot = Duration::from_nanos(clock::now().boot_ns);
-        Ok(promotion::decide(own, &self.node, since_boot, &others))
+        // Without that record, the server waits for the others. `audit` reports the error.
+        let last_write = self.update_writes(|writes| writes.before_restart).unwrap_or_default();
+        Ok(promotion::decide(own, &self.node, since_boot, last_write, &others))
     }
 
     /// Returns whether `error` only means that the promoted server rejects this client. The probes

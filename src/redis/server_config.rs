@@ -30,17 +30,28 @@ pub struct ServerConfig {
     /// The place of the first line that was skipped, and the reason. This is no error, because a
     /// mistake in the file does not affect the running server, and must not cause a failover.
     pub flaw: Option<String>,
-    /// The server's working directory, at which a relative `include` starts.
+    /// The server's working directory, which has its dump, and at which a relative `include` starts.
     directory: PathBuf,
+    /// The value of `dbfilename`.
+    dump_name: PathBuf,
     files_read: usize,
 }
 
 impl ServerConfig {
     pub(crate) fn read(path: &Path) -> io::Result<Self> {
         // An init starts its services in the root directory.
-        let mut config = Self { port: PORT_DEFAULT, directory: "/".into(), ..Self::default() };
+        let mut config = Self {
+            port: PORT_DEFAULT,
+            directory: "/".into(),
+            dump_name: "dump.rdb".into(),
+            ..Self::default()
+        };
         config.read_file(path)?;
         Ok(config)
+    }
+
+    pub(crate) fn dump(&self) -> PathBuf {
+        self.directory.join(&self.dump_name)
     }
 
     fn read_file(&mut self, path: &Path) -> io::Result<()> {
@@ -88,6 +99,7 @@ impl ServerConfig {
                 .include(OsStr::from_bytes(value))
                 .map_err(|error| format!("cannot read the included file: {error}"))?,
             b"dir" => self.directory.push(OsStr::from_bytes(value)),
+            b"dbfilename" => self.dump_name = OsStr::from_bytes(value).into(),
             b"port" => {
                 let port = String::from_utf8_lossy(value).parse();
                 self.port = port.map_err(|_| "`port` is invalid")?;

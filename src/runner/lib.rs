@@ -66,6 +66,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::runner::effects::{
     DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
 };
@@ -560,8 +561,16 @@ impl Runner {
             self.position = wanted.map(start);
         }
 
-        if let Some((began, value)) = self.position.as_ref().and_then(|probe| probe.thread.take()) {
-            self.link.send(&RunnerMessage::Position { began: began.into(), value });
+        if let Some((began, result)) = self.position.as_ref().and_then(|probe| probe.thread.take())
+        {
+            let PrintedPosition { floor, last_write, .. } = result.clone().unwrap_or_default();
+            let value = result.map(|printed| printed.value);
+            self.link.send(&RunnerMessage::Position {
+                began: began.into(),
+                value,
+                floor,
+                last_write,
+            });
         }
     }
 

@@ -27,6 +27,7 @@ use quorate_health::position::parse_position;
 use quorate_health::rise_fall::{Health, RiseFall};
 use quorate_health::tcp::TcpConnector;
 use quorate_health::{ProbeFinding, process, schedule, unit};
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::runner::effects::ProbeState;
 use quorate_protocol::types::Moment;
 use quorate_settings::node::NodeSettings;
@@ -56,7 +57,7 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One run of the `position` command: the time at which it began, and its result.
-pub(super) type Sample = (Moment, Result<u64, String>);
+pub(super) type Sample = (Moment, Result<PrintedPosition, String>);
 /// The result of one check of a step.
 pub(super) type CheckResult = Result<(), String>;
 
@@ -531,8 +532,11 @@ impl ProbeExecutor {
         }
     }
 
-    /// Runs the `position` command once, and returns the number that it has printed.
-    pub(super) fn position(&mut self, position: &ServicePosition) -> Result<u64, String> {
+    /// Runs the `position` command once, and returns what it has printed.
+    pub(super) fn position(
+        &mut self,
+        position: &ServicePosition,
+    ) -> Result<PrintedPosition, String> {
         let printed = self.programs.run(ProbeProgram {
             argv: &position.command,
             user: position.user.as_deref(),

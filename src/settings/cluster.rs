@@ -173,11 +173,11 @@ keys! {
         require_freshest: bool = SWITCH.or("false"),
         /// How far a candidate's data may lag behind a voter's, in the units of `position`. Beyond
         /// that, the voter rejects the candidate.
-        max_lag: Option<u64> = whole(0, u64::MAX).without("no limit"),
+        max_lag: Option<u64> = whole(0, u64::MAX).without("the newest copy is preferred"),
         /// How far a candidate's data may lag behind the last known position of the lost master. If
         /// all candidates are further behind, there is no master until that node returns, or until
         /// `quorate transfer NODE --force`.
-        max_lag_on_failover: Option<u64> = whole(0, u64::MAX).without("no limit"),
+        max_lag_on_failover: Option<u64> = whole(0, u64::MAX).without("the floor of the position"),
     }
 }
 

@@ -19,7 +19,8 @@ const HEALTH_KEYS: Mapping = Mapping::new("health", &[RunKeys::KEYS, Thresholds:
      master only if no other node can be.",
 );
 const POSITION_KEYS: Mapping = Mapping::new("position", &[RunKeys::KEYS]).about(
-    "The command prints an integer; higher means fresher. Election policies can rank nodes by it.",
+    "The command prints an integer, which is higher for fresher data, and may add the least \
+     position that a successor must have.",
 );
 
 keys! {

@@ -163,7 +163,8 @@ keys! {
 
 keys! {
     struct PositionKeys {
-        /// The program and its arguments. It prints an integer; higher means fresher.
+        /// The program and its arguments. It prints an integer, which is higher for fresher data, and
+        /// may add the least position that a successor must have.
         command: Vec<String> =
             COMMAND.required("name the program: `command: [/usr/local/bin/program]`"),
         /// The user of the program.

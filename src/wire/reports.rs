@@ -449,12 +449,12 @@ pub struct RankingReport {
     /// What the master will do about a service that is down; missing if no service is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_step: Option<NextStepReport>,
-    /// Whether at least one possible successor of the master is known to be within the lag limits,
-    /// `max_lag` and `max_lag_on_failover`. Null if neither limit is set.
+    /// Whether at least one possible successor of the master is known to be within the lag limits:
+    /// the floor of its position, `max_lag` and `max_lag_on_failover`. Null if there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor_within_lag: Option<bool>,
-    /// A warning that is present only if every possible successor of the master lags by more than
-    /// `max_lag_on_failover`. It also appears in `blockers` of the status report.
+    /// A warning that is present only if every possible successor of the master is below the floor, or
+    /// lags by more than `max_lag_on_failover`. It also appears in `blockers` of the status report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_blocker: Option<String>,
     /// The entries of the status report's `blockers` that are only risks: an election would still
@@ -602,6 +602,9 @@ pub struct FreshnessReport {
     /// The data position, where a higher number means newer data. Null if unknown, in which case
     /// the node ranks last.
     pub value: Option<u64>,
+    /// The least position that a successor of this node must have, if the command has printed one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floor: Option<u64>,
     /// Source of the value: the command in node.yaml, or `set-position`.
     pub from: String,
     /// Age of the value.

@@ -157,7 +157,12 @@ pub enum RunnerMessage {
     /// The current state of the runner and its services.
     Report(RunnerReport),
     /// The output or the error of one run of the `position` command, which started at `began`.
-    Position { began: MomentReport, value: Result<u64, String> },
+    Position {
+        began: MomentReport,
+        value: Result<u64, String>,
+        floor: Option<u64>,
+        last_write: Option<u64>,
+    },
     /// The answer to the `RunnerOrder::SendText` that has the same `number`.
     Text { number: u64, text: Result<String, String> },
 }

@@ -75,8 +75,7 @@ pub struct StateMetadata {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_given_up: bool,
     /// A recent measurement of how up to date the data of the current or last master was. In a
-    /// failover, a candidate's data must not lag behind this value by more than
-    /// `max_lag_on_failover` (R98).
+    /// failover, a candidate's data must reach its floor, and be within `max_lag_on_failover` (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
     /// The highest election term that this machine reached in a previous cluster. Terms are used as

@@ -256,8 +256,13 @@ impl<'a> Any<'a> {
             survey: self.is_so().then_some(survey),
             reference: self.is_so().then(|| self.number()),
         };
-        let last_master =
-            MasterPosition { master: self.name(), term: Term(self.number()), value: self.number() };
+        let last_master = MasterPosition {
+            master: self.name(),
+            term: Term(self.number()),
+            value: self.number(),
+            floor: self.is_so().then(|| self.number()),
+            last_write: self.is_so().then(|| self.number()),
+        };
 
         Outlook {
             moved: self.is_so().then_some(moved),

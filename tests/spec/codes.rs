@@ -46,7 +46,7 @@ fn events() -> Vec<Event> {
             Event::ElectionFailed { term: TERM, refusals: Vec::new(), silent: Vec::new() },
         Event::Compared { .. } =>
             Event::Compared { term: TERM, positions: Vec::new(), last_master: None },
-        Event::TookOverBehind(_) => Event::TookOverBehind(KnownLoss(1)),
+        Event::DataLost(_) => Event::DataLost(KnownLoss(1)),
         Event::Won { .. } => Event::Won { term: TERM },
         Event::Elected { .. } =>
             Event::Elected { term: TERM, election_timing: ElectionTiming::default() },

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_protocol::outlook::KnownLoss;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
@@ -33,8 +34,8 @@ pub(crate) struct VoterTracker {
     took_over: LocalTime,
     /// Whether `note_vacancy` has handled the period without a master before this takeover.
     has_noted_vacancy: bool,
-    /// Whether the takeover has been reported with the data that this master lacked.
-    has_reported_loss: bool,
+    /// The last loss of data that this master has reported.
+    reported_loss: Option<KnownLoss>,
     blackout: BlackoutCheck,
 }
 
@@ -62,7 +63,7 @@ impl VoterTracker {
             roster: Roster::default(),
             took_over: now.local,
             has_noted_vacancy: false,
-            has_reported_loss: false,
+            reported_loss: None,
             blackout: BlackoutCheck::BeforeFirstStep,
         }
     }
@@ -386,7 +387,8 @@ impl VoterTracker {
     ) {
         let replaced = self.replace_master(&mut record.watch, config);
         let is_watched = record.watch.is_active && config.watch.covers_cluster();
-        let loss = if is_watched && !self.has_reported_loss { self.roster.loss } else { None };
+        let is_news = is_watched && self.roster.loss != self.reported_loss;
+        let loss = if is_news { self.roster.loss } else { None };
         if replaced.is_none() && loss.is_none() {
             return;
         }
@@ -399,7 +401,7 @@ impl VoterTracker {
         }
         if let Some(loss) = loss {
             reason += &format!("; {loss}");
-            self.has_reported_loss = true;
+            self.reported_loss = Some(loss);
         }
 
         let incident = record.begin_incident(Subject::Failover, reason.into(), now.wall);

@@ -1355,8 +1355,12 @@ fn a_failover_with_a_known_loss_is_told_once_whether_or_not_failovers_are_watche
         world.elect(1);
         assert_eq!(world.notices_during(100), ["master down", "master up"]);
         let from = if reports_failovers { " from n0" } else { "" };
-        let loss = "at least 4200 behind the old one, and lacks any writes in between";
-        assert_eq!(world.last_reason(), format!("n1 took over{from}; the new master is {loss}"));
+        let loss = "at least 4200 behind the last known position, and lacks any writes in between";
+        assert_eq!(world.last_reason(), format!("n1 took over{from}; the master is {loss}"));
+
+        // The same master later goes back to older data.
+        world.watchers[1].loss = Some(KnownLoss(17));
+        assert_eq!(world.notices_during(100), ["master down", "master up"]);
 
         world.elect(2);
         assert_eq!(world.notices_during(100).is_empty(), !reports_failovers);

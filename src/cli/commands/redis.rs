@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::{env, io};
 
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_redis::recipe::{Note, Recipe};
 use quorate_redis::settings::RedisSettings;
 use quorate_supervisor::oneshot::last_line;
@@ -16,13 +17,13 @@ use crate::terminal::console::{Console, Outcome};
 
 const SETTINGS_FILE: &str = "/etc/quorate/redis.conf";
 
-/// A step or a probe. It returns the number to print, if any, or a message for the operator.
-type Task = fn(&mut Recipe<'_>, Note<'_>) -> Result<Option<u64>, String>;
+/// A step or a probe. It returns the position to print, if any, or a message for the operator.
+type Task = fn(&mut Recipe<'_>, Note<'_>) -> Result<Option<PrintedPosition>, String>;
 
 const TASKS: [(&str, Task); 9] = [
     ("promote", |recipe, note| recipe.promote(note).map(|()| None)),
     ("demote", |recipe, note| recipe.demote(note).map(|()| None)),
-    ("follow", |recipe, _| recipe.follow().map(|()| None)),
+    ("follow", |recipe, note| recipe.follow(note).map(|()| None)),
     ("check-primary", |recipe, _| recipe.check_primary().map(|()| None)),
     ("check-limits", |recipe, _| recipe.check_limits().map(|()| None)),
     ("check-replica", |recipe, _| recipe.check_replica().map(|()| None)),
@@ -87,6 +88,10 @@ fn answer_questions(task: Task, file: &Path, console: &mut Console<'_>) -> Outco
 
 /// Each run has new connections, because an old one would not show that the server rejects new
 /// clients.
-fn perform(task: Task, file: &Path, console: &mut Console<'_>) -> Result<Option<u64>, String> {
+fn perform(
+    task: Task,
+    file: &Path,
+    console: &mut Console<'_>,
+) -> Result<Option<PrintedPosition>, String> {
     task(&mut Recipe::new(&RedisSettings::read(file)?), &mut |message| console.note(message))
 }

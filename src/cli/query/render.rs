@@ -502,7 +502,8 @@ fn fitness(
         let text = match (freshness.value, &freshness.reason) {
             (Some(value), _) => {
                 let age = span(freshness.age_ms);
-                format!("freshness {value}, reported {age} ago by {}", freshness.from)
+                let floor = freshness.floor.map(|it| format!(", floor {it}")).unwrap_or_default();
+                format!("freshness {value}{floor}, reported {age} ago by {}", freshness.from)
             }
             (None, reason) => {
                 let why = reason.as_deref().unwrap_or("not checked yet");

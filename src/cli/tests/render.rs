@@ -183,6 +183,7 @@ fn failed_health_and_freshness_commands_are_shown_with_their_reasons() {
         reason: None,
     };
     let fresh = FreshnessReport {
+        floor: None,
         value: Some(42),
         from: "set-position".into(),
         age_ms: 1_200,

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 use quorate_protocol::fitness::{Fitness, ServiceFitness, Unfitness};
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::types::Label;
 
 pub use quorate_wire::objections::ObjectionSource;
@@ -30,7 +31,7 @@ struct State {
     /// For each service, whether this node is fit to run it.
     services: BTreeMap<Label, ServiceFitness>,
     /// The position of this node's data, if it is known. A greater value means more recent data.
-    freshness: Option<u64>,
+    freshness: Option<PrintedPosition>,
     /// The value that was last passed to the `on_change` callback.
     reported: Fitness,
 }
@@ -115,7 +116,7 @@ impl Objections {
     }
 
     /// Sets the freshness of this node's data. `None` means that it is unknown.
-    pub(crate) fn set_freshness(&self, freshness: Option<u64>) {
+    pub(crate) fn set_freshness(&self, freshness: Option<PrintedPosition>) {
         let mut state = self.lock();
         state.freshness = freshness;
         self.report_change(state);
@@ -143,8 +144,13 @@ impl Objections {
         // Combine the effects of all objections into one. `None` means that the node is fit.
         let unfitness =
             state.objections.values().map(|it| it.unfitness.clone()).reduce(Unfitness::and);
-        let fitness =
-            Fitness { unfitness, services: state.services.clone(), freshness: state.freshness };
+        let fitness = Fitness {
+            unfitness,
+            services: state.services.clone(),
+            freshness: state.freshness.map(|printed| printed.value),
+            floor: state.freshness.and_then(|printed| printed.floor),
+            last_write: state.freshness.and_then(|printed| printed.last_write),
+        };
 
         if fitness != state.reported {
             state.reported.clone_from(&fitness);

@@ -96,7 +96,7 @@ impl LogLevels {
             }
 
             Event::Compared { .. }
-            | Event::TookOverBehind(_)
+            | Event::DataLost(_)
             | Event::HearingChanged { .. }
             | Event::HandoverBegun { .. }
             | Event::HandoverCalledOff { .. }

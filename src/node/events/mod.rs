@@ -121,7 +121,7 @@ pub fn describe(event: &Event) -> DaemonEvent {
         Event::Compared { term, positions, last_master } => {
             new(Code::PositionsCompared, comparison_message(*term, positions, last_master.as_ref()))
         }
-        Event::TookOverBehind(loss) => new(Code::DataLost, loss.to_string()),
+        Event::DataLost(loss) => new(Code::DataLost, loss.to_string()),
         Event::Won { term } => {
             new(Code::Won, format!("won the election for term {term}; waiting for the lease"))
         }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crossbeam_channel::Receiver;
 use quorate_health::position::parse_position;
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
 use quorate_wire::control::FreshnessReport;
@@ -37,7 +38,7 @@ pub struct Freshness {
 struct State {
     origin: Origin,
     /// The position, or `None` if it is unknown.
-    value: Option<u64>,
+    value: Option<PrintedPosition>,
     /// When the position was last updated.
     at: Moment,
     /// The error message of the command's last run, if that run has failed.
@@ -71,7 +72,7 @@ impl Freshness {
     }
 
     /// Records the result of one run of the command: either the position or an error message.
-    pub(crate) fn record_result(&self, result: Result<u64, String>) {
+    pub(crate) fn record_result(&self, result: Result<PrintedPosition, String>) {
         let value = result.as_ref().ok().copied();
         let reason = result.err();
 
@@ -114,6 +115,7 @@ impl Freshness {
         }
 
         state.origin = Origin::Pushed;
+        let value = PrintedPosition { value, ..PrintedPosition::default() };
         state.value = Some(value);
         state.at = clock::now();
         drop(state);
@@ -137,7 +139,8 @@ impl Freshness {
         };
 
         Some(FreshnessReport {
-            value: state.value,
+            value: state.value.map(|printed| printed.value),
+            floor: state.value.and_then(|printed| printed.floor),
             from,
             age_ms: milliseconds(now.waited_since(state.at)),
             reason: state.reason.clone(),

@@ -145,8 +145,8 @@ impl Measured<'_> {
         let help = "Whether this node could be elected if there were no master.";
         text.one("quorate_eligible", Gauge, help, bool_value(is_eligible));
 
-        let help = "Whether a successor is known to be within max_lag and max_lag_on_failover of \
-                    the master; 1 if neither is set.";
+        let help = "Whether a successor is known to reach the floor of the master's position, and to \
+                    be within max_lag and max_lag_on_failover; 1 if there is no limit.";
         let is_within = bool_value(report.ranking.successor_within_lag != Some(false));
         text.one("quorate_successor_within_max_lag", Gauge, help, is_within);
 

@@ -23,6 +23,7 @@ use std::time::Duration;
 use log::Level;
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::MemberRole;
+use quorate_protocol::outlook::PositionService;
 use quorate_protocol::text::one_line;
 use quorate_settings::service::{ADDRESSES_MAX, SERVICES_MAX, is_name};
 use quorate_system::logger::repeated;
@@ -57,7 +58,7 @@ pub(super) fn run(services: &Services) {
     let mut cache = CachedRecord::<ServiceRecord>::default();
     let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
     let mut next_takeover_request = Deadline::now();
-    let mut was_position_removed = false;
+    let mut last_position_service = PositionService::default();
     let mut known = cache.read(&services.driver.committed(), SERVICE_RECORD).clone();
 
     loop {
@@ -72,11 +73,15 @@ pub(super) fn run(services: &Services) {
         }
 
         // A service's `position` command measures how recent a node's data is. Tell the election
-        // whether the service with that command has been removed.
-        let is_position_removed = recorded.position.as_ref().is_some_and(|it| it.is_removed);
-        if is_position_removed != was_position_removed {
-            was_position_removed = is_position_removed;
-            services.driver.set_position_removed(is_position_removed);
+        // whether there is such a service.
+        let position_service = match &recorded.position {
+            Some(source) if source.is_removed => PositionService::Removed,
+            Some(_) => PositionService::Present,
+            None => PositionService::Absent,
+        };
+        if position_service != last_position_service {
+            last_position_service = position_service;
+            services.driver.set_position_service(position_service);
         }
 
         let own = bounded(services.own_services());

@@ -40,6 +40,7 @@ use std::time::Duration;
 use log::Level;
 use quorate_protocol::effects::Input;
 use quorate_protocol::fitness::Unfitness;
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::runner::messages::MaintenanceKind;
 use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::timing::Timing;
@@ -241,12 +242,13 @@ impl Services {
                 self.set_position_service(report.position.as_deref(), sampler);
                 self.apply_report(&report);
             }
-            RunnerMessage::Position { began, value } => {
+            RunnerMessage::Position { began, value, floor, last_write } => {
                 // `value` is the output of a service's `position` command, which measures how
                 // recent this node's data is. Ignore it if no service provides that command any
                 // more, in which case `sampler` is `None`.
                 if sampler.is_some() {
-                    self.health.freshness().record_result(value);
+                    let result = value.map(|value| PrintedPosition { value, floor, last_write });
+                    self.health.freshness().record_result(result);
                     self.driver.deliver(Input::Sampled { began: began.into() });
                 }
             }

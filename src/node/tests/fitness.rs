@@ -9,6 +9,7 @@ use quorate_node::health::HealthWatch;
 use quorate_node::health::fitness::NodeHealth;
 use quorate_node::health::freshness::Freshness;
 use quorate_protocol::fitness::{Fitness, Unfitness};
+use quorate_protocol::outlook::PrintedPosition;
 use quorate_protocol::types::Moment;
 use quorate_settings::node;
 
@@ -44,7 +45,7 @@ fn one_objection_makes_the_node_unfit_and_only_changes_are_delivered() {
     objections.withdraw(ObjectionSource::Hooks);
     assert_eq!(summarize(&updates), [(false, None)]);
 
-    objections.set_freshness(Some(0));
+    objections.set_freshness(Some(PrintedPosition::default()));
     objections.withdraw(ObjectionSource::Health);
     objections.set_freshness(None);
     let wanted = [(false, None), (false, Some(0)), (true, Some(0)), (true, None)];
@@ -97,7 +98,7 @@ fn a_pushed_position_is_accepted_unless_a_position_command_is_configured() {
     // failed run of the command clears the position.
     let with_command = Freshness::new(Some("/lsn".into()), Arc::clone(&objections));
     assert!(with_command.push(8).unwrap_err().contains("`position` command in node.yaml, /lsn"));
-    with_command.record_result(Ok(9));
+    with_command.record_result(Ok(PrintedPosition { value: 9, ..PrintedPosition::default() }));
     with_command.record_result(Err("exit code 1".into()));
     assert_eq!(summarize(&updates)[1..], [(true, Some(9)), (true, None)]);
     let report = with_command.report(at).unwrap();

@@ -324,12 +324,11 @@ pub enum Event {
         term: Term,
         /// The data positions of the nodes that could have been chosen.
         positions: Vec<ComparedPosition>,
-        /// The last known data position of the previous master, against which `max_lag_on_failover`
-        /// was checked.
+        /// The last known data position of the previous master (R98).
         last_master: Option<MasterPosition>,
     },
-    /// The master, which may be this node, began with older data than its predecessor had (R306).
-    TookOverBehind(KnownLoss),
+    /// The master, which may be this node, has older data than it or its predecessor had (R306).
+    DataLost(KnownLoss),
     /// This node has won the election for `term`, but has not started its services yet.
     Won { term: Term },
     /// This node begins to run the services as master.

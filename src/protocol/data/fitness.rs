@@ -9,7 +9,7 @@ use crate::data::types::Label;
 
 /// The maximum encoded size of one set of names in a heartbeat. The size of a heartbeat is limited,
 /// and earlier releases enforce that limit too.
-pub const NAMES_BYTES_MAX: usize = 768;
+pub const NAMES_BYTES_MAX: usize = 704;
 
 /// A node's own assessment of its ability to be master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -21,6 +21,10 @@ pub struct Fitness {
     pub services: BTreeMap<Label, ServiceFitness>,
     /// How fresh the node's data is, where higher is fresher. `None` means unknown, and ranks last.
     pub freshness: Option<u64>,
+    /// The least `freshness` that a successor of this node must have, if there is such a limit (R98).
+    pub floor: Option<u64>,
+    /// The `freshness` of the last write, if something else moves it too (R306).
+    pub last_write: Option<u64>,
 }
 
 /// The known drawbacks of a node as master. They decide whether mastership moves when services

@@ -313,10 +313,10 @@ pub struct Election {
     pub is_automatic: bool,
     /// How far a candidate's data may lag behind a voter's data. If it lags further, that voter
     /// does not vote for the candidate. The lag is measured in the unit of the operator's
-    /// `position` command. `None` if votes do not depend on the data (R72).
+    /// `position` command (R72). For `None`, see R307.
     pub max_lag: Option<u64>,
     /// How far a candidate's data may lag behind that of a failed master, as last measured by the
-    /// `position` command. `None` if there is no such limit (R98).
+    /// `position` command. With `None`, only the floor of that position applies (R98).
     pub max_lag_on_failover: Option<u64>,
 }
 

@@ -268,20 +268,14 @@ pub enum VoteRefusal {
         /// The term and version of this node's cluster.yaml.
         mine: Position,
     },
-    /// The candidate's data is too old (R72). It is more than `max_lag` behind this node's data, or
-    /// its age is unknown.
-    ///
-    /// Older nodes cannot parse this variant. They rarely receive it, because it goes only to
-    /// candidates, and they do not become master if `max_lag` is set.
+    /// The candidate's data is too old (R72). It is further behind this node's data than `max_lag`
+    /// or R307 allows, or its age is unknown.
     DataBehind {
         /// How fresh this node's data is.
         mine: u64,
     },
-    /// The candidate's data is too old (R98). It is more than `max_lag_on_failover` behind the last
-    /// known data of the lost master, or its age is unknown.
-    ///
-    /// Older nodes cannot parse this variant. They never receive it, because they do not run for
-    /// election if `max_lag_on_failover` is set.
+    /// The candidate's data is too old (R98). It is below the lost master's floor, is more than
+    /// `max_lag_on_failover` behind that master, or has an unknown age.
     BehindLastMaster {
         master: NodeId,
         /// The last known freshness of the lost master's data. A higher value is fresher.

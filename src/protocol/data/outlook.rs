@@ -27,6 +27,10 @@ use crate::data::types::{Label, Moment, NodeId, Term};
 /// from the old epoch could seem up to date.
 pub(crate) const GROWTH_MAX: u64 = 1 << 40;
 
+/// The most that the floors of the recipes for Redis and PostgreSQL let a successor lack. An operator
+/// who sets a higher `max_lag_on_failover` has asked for more tolerance, so no floor applies then.
+pub const RECIPE_LAG_LIMIT: u64 = 1 << 20;
+
 /// The part of a node's reported state that affects the choice of the next master.
 ///
 /// `NodeState::outlook` derives all fields from the sender's current state each time. An outlook
@@ -56,11 +60,10 @@ pub struct Outlook {
     /// timestamp identifies the request (R97).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survey: Option<Moment>,
-    /// The last known data position of the last master. It is sent only if `max_lag_on_failover` is
-    /// set (R98).
+    /// The last known data position of the last master (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
-    /// What the sender lacked when it took over. Only the active master sends this (R306).
+    /// The data that the sender is known to lack. Only the active master sends this (R306).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<KnownLoss>,
     /// Whether the sender's daemon is about to exit, other than for an immediate restart (R168).
@@ -202,6 +205,38 @@ pub enum SampleState {
     Missed,
 }
 
+/// What the replicated record of the services says about the `position` command (R98).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub enum PositionService {
+    /// A service has the command. This is also assumed until the record has been read.
+    #[default]
+    Present,
+    /// The service, or its command, has been removed.
+    Removed,
+    /// No service has the command, but node.yaml may have it.
+    Absent,
+}
+
+/// What a `position` command has printed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct PrintedPosition {
+    pub value: u64,
+    /// The least position that a successor must have. It is at most `value`.
+    pub floor: Option<u64>,
+    /// The position of the last write, if something else moves `value` too. It needs a `floor`.
+    pub last_write: Option<u64>,
+}
+
+impl fmt::Display for PrintedPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.value)?;
+        for number in [self.floor, self.last_write].into_iter().flatten() {
+            write!(f, " {number}")?;
+        }
+        Ok(())
+    }
+}
+
 /// The last known data position of a master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct MasterPosition {
@@ -210,9 +245,35 @@ pub struct MasterPosition {
     pub term: Term,
     /// The result of the master's `position` command.
     pub value: u64,
+    /// The least position that a successor must have, if the command has printed one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floor: Option<u64>,
+    /// The position of the master's last write, if that may differ from `value`. It is lower if the
+    /// database's own traffic has followed. It is higher if the master has gone back to older data,
+    /// and that has not been reported as a loss yet (R306).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_write: Option<u64>,
 }
 
-/// By how much a new master's position is below the last one of its predecessor (R306).
+impl MasterPosition {
+    /// Returns the least position of a copy that lacks none of the master's known writes.
+    pub(crate) fn written(&self) -> u64 {
+        self.last_write.unwrap_or(self.value)
+    }
+
+    /// Returns how far a successor may be behind `value`, given the floor and the configured
+    /// `max_lag_on_failover` (R98). `None` allows any lag.
+    pub(crate) fn lag_limit(&self, configured: Option<u64>) -> Option<u64> {
+        if configured.is_some_and(|limit| limit > RECIPE_LAG_LIMIT) {
+            return configured;
+        }
+        let to_floor = self.floor.map(|floor| self.value.saturating_sub(floor));
+        configured.into_iter().chain(to_floor).min()
+    }
+}
+
+/// By how much a master's position is below the last write that it or its predecessor has reported
+/// (R306).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct KnownLoss(pub u64);
 
@@ -223,7 +284,7 @@ impl fmt::Display for KnownLoss {
         let distance = if self.0 > GROWTH_MAX { "far" } else { &format!("at least {}", self.0) };
         write!(
             f,
-            "the new master is {distance} behind the old one, and lacks any writes in between"
+            "the master is {distance} behind the last known position, and lacks any writes in between"
         )
     }
 }

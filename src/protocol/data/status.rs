@@ -241,9 +241,9 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// The problems that would prevent a failover if the current master were lost now.
     pub blockers: Vec<FailoverBlocker>,
-    /// Whether cluster.yaml limits how far the data of a successor may lag.
+    /// Whether cluster.yaml or a floor limits how far the data of a successor may lag.
     pub has_lag_limit: bool,
-    /// If this node is the master, the data that it is known to have lacked at its start (R306).
+    /// If this node is the master, the data that it is known to lack (R306).
     pub loss: Option<KnownLoss>,
     /// The policy for choosing the master, from the committed cluster.yaml.
     pub policy: Policy,
@@ -308,8 +308,8 @@ pub enum Ineligibility {
     OutOfSync,
     /// The member's data lags behind that of another possible master by more than `max_lag` (R72).
     DataBehind,
-    /// The member's data lags behind the last master's data by more than `max_lag_on_failover`
-    /// (R98).
+    /// The member's data is below the last master's floor, or lags behind that master by more than
+    /// `max_lag_on_failover` (R98).
     BehindLastMaster,
     /// The member is on standby, so it is elected only if no other node can lead.
     Standby,
@@ -331,7 +331,7 @@ pub enum LagLimit {
     /// The setting `max_lag`. If the data of every candidate lags by more than this, the one with
     /// the freshest data is still elected. Any writes that it has missed are lost.
     MaxLag,
-    /// The limit `max_lag_on_failover`. If all nodes exceed it, no master is elected.
+    /// The floor, or `max_lag_on_failover`. If all nodes exceed it, no master is elected.
     OnFailover,
 }
 

@@ -292,3 +292,12 @@ pub(crate) fn ignores_failed_failbacks(state: &NodeState) -> bool {
 fn broken_rule(state: &NodeState) -> Option<Rule> {
     state.safety.disk_state.mutation.broken
 }
+
+/// Without `FloorBars`, the master's position has no floor.
+pub(crate) fn forget_floor(state: &mut NodeState) {
+    if !state.keeps(Rule::FloorBars)
+        && let Some(known) = &mut state.last_master.known
+    {
+        known.floor = None;
+    }
+}

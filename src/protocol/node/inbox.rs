@@ -214,6 +214,7 @@ impl Node {
     /// Replies to a pre-vote request. The reply does not change this node's term or vote.
     fn on_pre_vote(&mut self, now: Moment, from: &NodeId, request: &VoteRequest) {
         let verdict = self.state.vote_context(now, self.lease_left(now)).pre_vote(from, request);
+        self.state.note_verdict(&verdict, now);
         let vote_reply = self.build_vote_reply(now, from, request, verdict);
         self.send_vote_reply(from, Message::PreVoteReply(vote_reply));
         self.fetch_from_candidate(now, from, request);
@@ -257,6 +258,7 @@ impl Node {
     /// Grants or refuses a vote, stores the resulting term and vote, and sends the reply.
     fn answer_vote(&mut self, now: Moment, from: &NodeId, request: &VoteRequest) {
         let verdict = self.vote_verdict(now, from, request);
+        self.state.note_verdict(&verdict, now);
         match &verdict {
             // Give the candidate time to win before this node runs for election itself.
             Ok(()) => {

@@ -23,7 +23,7 @@ use core::time::Duration;
 use crate::data::durable::{Document, Durable};
 use crate::data::effects::{Alarm, Effects, Input};
 use crate::data::membership::Member;
-use crate::data::outlook::MasterPosition;
+use crate::data::outlook::{MasterPosition, PositionService};
 use crate::data::status::{RankedMember, Status, StatusSummary};
 use crate::data::types::{Label, Moment, NodeId, Term};
 use crate::data::undo::UndoReport;
@@ -297,10 +297,9 @@ impl Node {
         self.state.sampler.has_command = has_command;
     }
 
-    /// Sets whether the service that provided the `position` command has been removed from the
-    /// cluster (R98).
-    pub fn set_position_removed(&mut self, is_removed: bool) {
-        self.state.sampler.is_position_removed = is_removed;
+    /// Sets what the record of the services says about the `position` command (R98).
+    pub fn set_position_service(&mut self, service: PositionService) {
+        self.state.sampler.position_service = service;
     }
 
     /// Returns the services whose last failure on this node had a cause common to all nodes (R177).

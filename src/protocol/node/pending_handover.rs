@@ -558,7 +558,7 @@ fn decide_plan(master: &Master, state: &NodeState, plan: &Plan, now: Moment) -> 
         return PlanVerdict::Refuse(HandoverRefusal::EditPending);
     }
 
-    master.handover_check(state, now).decide(plan)
+    master.handover_check(state, now).for_reason(&plan.reason).decide(plan)
 }
 
 /// Carries out `plan`: `master` begins to stop in favour of `successor`.

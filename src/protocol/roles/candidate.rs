@@ -328,10 +328,8 @@ impl Candidate {
 
     fn won(&self, state: &mut NodeState, now: Moment) -> Transition {
         let term = self.term;
-        // If the election depends on how up to date the nodes' data is, report each node's data
-        // position. Skip this after a handover, because the old master has already compared and
-        // reported the positions.
-        if self.release.is_none() && state.elects_by_data() {
+        // After a handover, the old master has already compared and reported the data positions.
+        if self.release.is_none() {
             state.report_positions(term, now);
         }
 

@@ -135,8 +135,7 @@ impl Follower {
             return false;
         }
 
-        // If the election depends on how up to date the nodes' data is, wait until that has been
-        // measured again (R96).
+        // Wait until the nodes have measured again how up to date their data is (R96).
         if !state.collect_samples_to_stand(blocked_until, now) {
             self.sample_wait = SampleWait::Running;
             return false;

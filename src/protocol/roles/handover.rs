@@ -109,7 +109,7 @@ impl Plan {
     /// anything (R97). A master that is shutting down stops in any case, so it measures only after
     /// the stop.
     pub(crate) fn needs_samples(&self, state: &NodeState) -> bool {
-        !self.is_forced && !state.is_leaving && lag_limit(state, &self.reason).is_some()
+        !self.is_forced && !state.is_leaving && state.handover_lag_limit(&self.reason).is_some()
     }
 
     /// Returns whether this plan has to be dropped because a job is running. That applies to two
@@ -162,14 +162,21 @@ pub(crate) struct HandoverCheck<'a> {
     pub(crate) lease: &'a Lease,
     /// Tracks which nodes have stored the current cluster.yaml.
     pub(crate) replication: &'a Replication,
+    /// How far a successor's data may be behind, or `None` if there is no limit.
+    pub(crate) max_lag: Option<u64>,
     pub(crate) now: Moment,
 }
 
 impl HandoverCheck<'_> {
+    /// Returns this check with the lag limit of a handover for `reason`.
+    pub(crate) fn for_reason(self, reason: &StopReason) -> Self {
+        Self { max_lag: self.state.handover_lag_limit(reason), ..self }
+    }
+
     /// Checks that `target` meets every precondition for a handover (R36), based on the replies
     /// from the last two heartbeat intervals.
     pub(crate) fn check(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        self.check_within(target, self.state.lag_limit())?;
+        self.check_within(target, self.max_lag)?;
         self.check_fence(target)
     }
 
@@ -192,7 +199,7 @@ impl HandoverCheck<'_> {
     /// node's data (R72). An operator may name a node on which a service has failed before, to try
     /// the service there again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
-        let max_lag = if plan.is_forced { None } else { lag_limit(self.state, &plan.reason) };
+        let max_lag = if plan.is_forced { None } else { self.max_lag };
         if plan.reason == StopReason::HolderLeads {
             return self.check_holder(target, max_lag);
         }
@@ -434,7 +441,7 @@ impl HandoverCheck<'_> {
             failing_now.is_some_and(|failing| failing.is_subset(&choice.ruled_out))
         });
 
-        let successors = self.successors(Some(&choices), self.state.lag_limit());
+        let successors = self.successors(Some(&choices), self.max_lag);
         let is_due = choices.iter().any(|it| it.is_due(self.now) && successors.contains(&it.id));
         if !is_due {
             return None;
@@ -470,7 +477,7 @@ impl HandoverCheck<'_> {
     /// Returns the nodes that could take over if failing services, hooks and programs are ignored.
     /// `placement::decide` chooses among these nodes.
     pub(crate) fn available(&self) -> Vec<NodeId> {
-        self.available_within(self.state.lag_limit())
+        self.available_within(self.max_lag)
     }
 
     fn available_within(&self, max_lag: Option<u64>) -> Vec<NodeId> {
@@ -567,16 +574,6 @@ impl HandoverCheck<'_> {
         let limit = self.state.timing().reply_time() * 2;
         let answered = self.lease.of(id).map(|support| support.answered);
         answered.is_some_and(|at| self.now.held_since(at) < limit)
-    }
-}
-
-/// Returns how far a successor's data may be behind in a handover for `reason`, or `None` if there
-/// is no limit. If cluster.yaml sets no limit, a transfer that an operator has requested allows no
-/// lag at all (R72).
-pub(crate) fn lag_limit(state: &NodeState, reason: &StopReason) -> Option<u64> {
-    match state.lag_limit() {
-        None if *reason == StopReason::TransferAsked => Some(0),
-        limit => limit,
     }
 }
 

@@ -56,7 +56,7 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 /// | `pending_term` | a later term is seen while master processes run (`inbox`, `next_term`) | those processes have stopped (`activity`) |
 /// | `hold_off` | a handover with a hold-off begins (`pending_handover`); restored at startup | the handover is cancelled (`planned_stop`); an operator ends it (`failback`); expiry does not clear it |
 /// | `failback_to` | a failback begins (`pending_handover`) | the next master is known (`cluster_view`) |
-/// | `handover_backoff` | a failed cleanup cancels an automatic handover (`planned_stop`) | this master releases its term (`planned_stop`); expiry does not clear it |
+/// | `handover_backoff` | a failed cleanup cancels an automatic handover, or older data cancels one for a standby (`planned_stop`) | this master releases its term (`planned_stop`); expiry does not clear it |
 /// | `has_given_up` | a handover follows a hook or program failure (`planned_stop`); restored at startup | this node starts to act as master (`master`); `Input::HooksChanged` |
 /// | `has_failed_to_undo` | a hook's failed cleanup cancels a handover (`planned_stop`) | a service's failed cleanup does so, or this master releases its term (`planned_stop`); `Input::HooksChanged` |
 /// | `fault` | a fault may not move mastership (`failback`) | this node starts to act as master (`master`) |
@@ -332,6 +332,7 @@ impl NodeState {
             is_stopping: self.safety.activity != Activity::Idle,
             is_storage_writable: self.is_storage_writable(),
             freshness: self.freshness(),
+            objects_to_older_data: self.objects_to_older_data(now),
             last_master: self.last_master.known.as_ref(),
             mutation: &self.safety.disk_state.mutation,
         }

@@ -35,6 +35,8 @@ pub(crate) struct VoteContext<'a> {
     pub(crate) is_storage_writable: bool,
     /// This node's data position (higher is newer), if it is known.
     pub(crate) freshness: Option<u64>,
+    /// Whether this node refuses older data than its own although `max_lag` is not set (R307).
+    pub(crate) objects_to_older_data: bool,
     /// The last known data position of the most recent master.
     pub(crate) last_master: Option<&'a MasterPosition>,
     pub(crate) mutation: &'a Mutation,
@@ -199,7 +201,7 @@ impl VoteContext<'_> {
         if !own.may_lead() || is_exempt_from_lag_limits(request) {
             return None;
         }
-        config.election.max_lag
+        config.election.max_lag.or(self.objects_to_older_data.then_some(0))
     }
 
     /// Checks whether node `id`, whose data position is `value`, is too far behind the last master
@@ -218,14 +220,16 @@ fn is_exempt_from_lag_limits(request: &VoteRequest) -> bool {
     request.is_forced || request.release.is_some()
 }
 
-/// Returns whether node `id`, whose data position is `value`, is more than `limit` behind the last
-/// master. The last master itself is never barred, whatever position it reports (R98).
+/// Returns whether node `id`, whose data position is `value`, is below the last master's floor, or
+/// more than `limit` behind that master. The last master itself is never barred, whatever position
+/// it reports (R98).
 pub(crate) fn is_barred(
     last: &MasterPosition,
     limit: Option<u64>,
     id: &NodeId,
     value: Option<u64>,
 ) -> bool {
+    let limit = last.lag_limit(limit);
     last.master != *id && limit.is_some_and(|limit| is_older(value, last.value, limit))
 }
 

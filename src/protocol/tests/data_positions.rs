@@ -126,22 +126,6 @@ fn the_last_known_position_is_used_if_the_position_command_hangs_or_fails() {
     }
 }
 
-/// Promises: P7
-/// R96
-#[test]
-fn an_election_that_ignores_the_data_waits_for_no_sample() {
-    let mut cluster = busy(Customs::PLAIN);
-    for node in [B, C] {
-        cluster.replica(node).sample_time = SECOND * 100;
-    }
-
-    let lost_at = cluster.now();
-    cluster.crash(A);
-    cluster.await_master(B);
-
-    assert!(cluster.now() < lost_at + SECOND);
-}
-
 /// Promises: P9
 /// R97
 #[test]
@@ -326,30 +310,35 @@ fn no_confirmed_write_is_lost_in_random_failovers_and_handovers() {
         let roles = vec![MemberRole::Voter; draw.pick(&[3, 3, 5])];
         let customs =
             Customs { policy: draw.pick(&[Policy::LowestId, Policy::Freshest]), ..NO_LAG };
-        let failback = draw.pick(&[Failback::Never, Failback::After(SECOND * 2)]);
-        let mut cluster = TestCluster::with_roles(
-            &roles,
-            Settings { customs, ..Settings::plain(Timing::LAN, failback) },
-            seed,
-        );
-
-        cluster.world.add_database();
-        cluster.database().chance = Some(draw.fork());
-        println!("seed {seed}");
-
-        for _ in 0..8 {
-            cluster.await_that("there is a master", |cluster| cluster.acting().is_some());
-            cluster.run_for(draw.between(SECOND, SECOND * 6));
-            end_master(&mut cluster, &mut draw);
-            cluster.run_for(draw.between(SECOND, SECOND * 5));
-            cluster.heal();
-            for node in 0..roles.len() {
-                cluster.start(node);
-            }
-        }
-
-        assert!(cluster.database().confirmed > 0);
+        lose_no_confirmed_write(seed, &roles, customs, draw.clone());
+        lose_no_confirmed_write(seed, &roles, Customs::PLAIN, draw);
     }
+}
+
+fn lose_no_confirmed_write(seed: u64, roles: &[MemberRole], customs: Customs, mut draw: Draw) {
+    let failback = draw.pick(&[Failback::Never, Failback::After(SECOND * 2)]);
+    let mut cluster = TestCluster::with_roles(
+        roles,
+        Settings { customs, ..Settings::plain(Timing::LAN, failback) },
+        seed,
+    );
+
+    cluster.world.add_database();
+    cluster.database().chance = Some(draw.fork());
+    println!("seed {seed}, {customs:?}");
+
+    for _ in 0..8 {
+        cluster.await_that("there is a master", |cluster| cluster.acting().is_some());
+        cluster.run_for(draw.between(SECOND, SECOND * 6));
+        end_master(&mut cluster, &mut draw);
+        cluster.run_for(draw.between(SECOND, SECOND * 5));
+        cluster.heal();
+        for node in 0..roles.len() {
+            cluster.start(node);
+        }
+    }
+
+    assert!(cluster.database().confirmed > 0);
 }
 
 /// Ends the current mastership in a randomly chosen way.

@@ -29,7 +29,7 @@ pub(super) fn with_failing_probes(names: &[&str]) -> Fitness {
     let services = names.iter().map(|name| (*name).into()).collect();
     let all = ["cache", "mail", "web"].map(|name| (name.into(), ServiceFitness::default()));
     let unfitness = (!names.is_empty()).then_some(Unfitness::Failing { services });
-    Fitness { unfitness, services: all.into(), freshness: None }
+    Fitness { unfitness, services: all.into(), freshness: None, floor: None, last_write: None }
 }
 
 /// Returns the fitness of a follower on which the service `cache` crashed while it was master.

@@ -171,28 +171,3 @@ fn a_leaving_master_hands_over_to_a_node_whose_lag_is_within_max_lag() {
     cluster.leave(A);
     cluster.await_master(C);
 }
-
-/// R306
-#[test]
-fn a_successor_knows_what_it_lacks_of_the_last_reported_position() {
-    for (last, own, distance) in [
-        (900, 900, None),
-        (900, 950, None),
-        (900, 700, Some("at least 200")),
-        (1 << 44, 700, Some("far")),
-    ] {
-        let mut cluster = TestCluster::led_by_a(3);
-        cluster.run_for(SECOND);
-        cluster.edit_customs(A, Customs { max_lag_on_failover: Some(u64::MAX), ..Customs::PLAIN });
-        set_freshness(&mut cluster, [last, own, own]);
-
-        cluster.crash(A);
-        cluster.await_master(B);
-        cluster.run_for(LONG);
-        let told = distance.map(|it| {
-            format!("the new master is {it} behind the old one, and lacks any writes in between")
-        });
-        assert_eq!(cluster.status(B).loss.map(|it| it.to_string()), told);
-        assert_eq!(cluster.status(C).loss, None);
-    }
-}

@@ -10,6 +10,7 @@
 mod arithmetic;
 mod caretaker;
 mod data_positions;
+mod data_defaults;
 mod disks;
 mod documents;
 mod duplicate_detector;

@@ -77,6 +77,7 @@ fn vote_context<'a>(
     tweak: impl Fn(&mut VoteContext<'_>),
 ) -> VoteContext<'a> {
     let mut context = VoteContext {
+        objects_to_older_data: false,
         last_master: None,
         now: NOW,
         durable,

@@ -1,15 +1,17 @@
 //! Tests of how `quorate redis` reads replies, and ranks copies. Its tasks are tested
 //! with real servers, in `tests/lab/contrib/recipes/redis.rs`.
 
+use std::fs;
 use std::time::Duration;
 
-use crate::absence::{AbsenceWatch, ReplicaLinks, Stream};
 use crate::client::{RedisError, read_reply};
 use crate::dataset::{Dataset, EpochMark, ServerInfo};
+use crate::kept_dump::KeptDump;
 use crate::promotion::{self, Obstacle, Verdict};
 
 const EMPTY_REPLICA: &str = "run_id:1\r\nuptime_in_seconds:500\r\nloading:0\r\nrole:slave\r\n\
-                             master_link_down_since_seconds:-1\r\nmaster_repl_offset:0\r\n";
+                             master_link_down_since_seconds:-1\r\nmaster_repl_offset:0\r\n\
+                             master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n";
 
 /// Returns a replica that has never had a link. `fields` take precedence over its own.
 fn dataset(fields: &str, mark: &str) -> Dataset {
@@ -69,7 +71,7 @@ fn verdict(node: &str, servers: &str) -> Verdict {
         });
     let own = answers.next().unwrap().unwrap();
     let others: Vec<_> = answers.map(|answer| ("host", answer)).collect();
-    promotion::decide(&own, node, Duration::from_secs(900), &others)
+    promotion::decide(&own, node, Duration::from_secs(900), None, &others)
 }
 
 #[test]
@@ -114,7 +116,10 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
         ("alpha", "empty, snapshot 50, silent", "behind, no position"),
         // Another server does not answer.
         ("alpha", "empty, silent", "empty, no position"),
-        ("alpha", "just-started 50, silent", "promoted"),
+        ("alpha", "just-started 50, silent", "waits"),
+        ("alpha", "just-started 50 none, silent", "waits"),
+        ("alpha", "snapshot 50, silent", "promoted"),
+        ("alpha", "demoted 50, silent", "promoted"),
         ("alpha", "aof 0, silent", "promoted, no position"),
         ("alpha", "aof 0, silent, other-aof 0", "promoted"),
         ("alpha", "aof 0", "promoted"),
@@ -135,7 +140,7 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
             Some(Obstacle::ProbablyAhead(_)) => "probably ahead",
             Some(Obstacle::Incomparable(_)) => "incomparable",
             Some(Obstacle::EmptyBesideSilent(_)) => "empty",
-            Some(Obstacle::AwaitsLastPrimary(_)) => "waits",
+            Some(Obstacle::AwaitsSilent(_)) => "waits",
         };
         let position = if withholds_position { ", no position" } else { "" };
         assert_eq!(format!("{outcome}{position}"), expected, "{node}: {servers}");
@@ -143,17 +148,31 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
 }
 
 #[test]
-fn a_former_replica_waits_for_two_minutes_even_if_the_clock_has_been_set() {
-    let waits = |node, uptime_s: i64, since_boot_s| {
-        dataset(&format!("uptime_in_seconds:{uptime_s}"), "3 9 bravo")
-            .awaits_last_primary(node, Duration::from_secs(since_boot_s))
+fn a_restarted_server_waits_for_two_minutes_even_if_the_clock_has_been_set() {
+    let waits = |uptime_s: i64, since_boot_s| {
+        dataset(&format!("uptime_in_seconds:{uptime_s}"), "3 9 bravo").awaits_silent_servers(
+            "alpha",
+            Duration::from_secs(since_boot_s),
+            None,
+        )
     };
 
-    assert!(waits("alpha", 119, 900));
-    assert!(waits("alpha", 90_000, 119));
-    assert!(!waits("alpha", 120, 120));
-    assert!(!waits("alpha", -90_000, 120));
-    assert!(!waits("bravo", 1, 1));
+    assert!(waits(119, 900));
+    assert!(waits(90_000, 119));
+    assert!(!waits(120, 120));
+    assert!(!waits(-90_000, 120));
+}
+
+#[test]
+fn only_a_last_primary_whose_snapshot_has_its_last_write_does_not_wait() {
+    let snapshot = copy("just-started", 70, "3 9 alpha");
+    let waits = |node, last_write| snapshot.awaits_silent_servers(node, Duration::ZERO, last_write);
+    let saved = snapshot.position("alpha");
+
+    assert!(!waits("alpha", Some(saved)));
+    assert!(waits("alpha", Some(saved + 1)));
+    assert!(waits("alpha", None));
+    assert!(waits("bravo", Some(saved)));
 }
 
 #[test]
@@ -207,74 +226,50 @@ fn a_huge_value_is_truncated() {
 }
 
 #[test]
-fn a_link_is_live_only_while_its_replica_has_its_copy_and_confirms() {
-    let lines = "connected_slaves:3\r\nsync_full:2\r\nsync_partial_ok:5\r\n\
-                 slave0:ip=::1,port=1,state=online,offset=7,lag=1,type=replica\r\n\
-                 slave1:ip=::2,port=1,state=online,offset=5,lag=6\r\n\
-                 slave2:ip=::3,port=1,state=wait_bgsave,offset=0,lag=0";
-    let Stream { confirmed, links, .. } = dataset(lines, "").info.stream;
-    assert_eq!((confirmed, links), (7, ReplicaLinks { begun: 7, open: 3, live: 1 }));
-}
-
-/// Looks at a primary with `replicas` every second for ten minutes, and returns when it adds filler.
-/// `links` gives the links that have begun, are open and are live at a time. A live link confirms
-/// what the previous look has found.
-fn filler_times(
-    replicas: usize,
-    writes: &[u64],
-    links: fn(u64) -> (u64, usize, usize),
-) -> Vec<u64> {
-    let mut watch = AbsenceWatch::default();
-    let mut offset = 0;
-    let mut times = Vec::new();
-    for now in 0..600 {
-        let (begun, open, live) = links(now);
-        let previous = offset;
-        offset += 31 * u64::from(writes.contains(&now)) + 14 * u64::from(open > 0 && now % 10 == 5);
-
-        let confirmed = if live > 0 { previous } else { offset };
-        let stream = Stream { offset, confirmed, links: ReplicaLinks { begun, open, live } };
-        if watch.observe(stream, replicas, now) {
-            offset += (1 << 20) + 1;
-            times.push(now);
-        }
-    }
-    times
-}
-
-#[test]
-fn an_absent_replica_is_made_outdated_once_and_only_if_it_may_lack_a_write() {
-    let leaves = |now| if now <= 100 { (1, 1, 1) } else { (1, 0, 0) };
-    assert_eq!(filler_times(1, &[101, 200, 300], leaves), [146]);
-    assert_eq!(filler_times(1, &[401], leaves), [446]);
-    assert_eq!(filler_times(1, &[100], leaves), [145]);
-    assert_eq!(filler_times(1, &[99], leaves), [0; 0]);
-
-    let restarts = |now| if (101..140).contains(&now) { (1, 0, 0) } else { (2, 1, 1) };
-    assert_eq!(filler_times(1, &[101, 200], restarts), [0; 0]);
-    assert_eq!(filler_times(0, &[101, 200], |_| (0, 0, 0)), [0; 0]);
-}
-
-#[test]
-fn a_silent_link_counts_as_absent_and_its_pings_are_no_writes() {
-    let hangs = |now| match now {
-        ..=100 => (1, 1, 1),
-        101..=160 => (1, 1, 0),
-        _ => (1, 0, 0),
+fn a_dump_is_kept_unless_the_master_is_known_to_have_its_writes() {
+    let promoted = |fork: u64| {
+        let ids = format!("master_replid:{}\r\nmaster_replid2:{}", "b".repeat(40), "a".repeat(40));
+        dataset(&format!("role:master\r\n{ids}\r\nsecond_repl_offset:{fork}"), "4 10 alpha")
     };
-    assert_eq!(filler_times(1, &[90], hangs), [0; 0]);
-    // The connection may have taken up the first filler before it timed out.
-    assert_eq!(filler_times(1, &[101], hangs), [146, 206]);
+    let reason = |node, state, master: Option<Dataset>| {
+        copy(state, 70, "3 9 alpha").reason_to_keep(node, master.as_ref())
+    };
+
+    assert_eq!(reason("bravo", "snapshot", Some(promoted(71))), None);
+    assert_eq!(reason("bravo", "snapshot", Some(promoted(70))), Some(KeptDump::Newer));
+    assert_eq!(reason("bravo", "linked", Some(promoted(70))), Some(KeptDump::Doubtful));
+    assert_eq!(reason("alpha", "snapshot", Some(promoted(70))), Some(KeptDump::Doubtful));
+    assert_eq!(reason("bravo", "snapshot", None), Some(KeptDump::Doubtful));
+
+    let other = |state, offset, mark| Some(copy(state, offset, mark));
+    assert_eq!(reason("bravo", "aof", other("primary", 90, "3 9 alpha")), None);
+    assert_eq!(reason("bravo", "linked", other("linked", 70, "3 9 alpha")), None);
+    assert!(reason("bravo", "linked", other("snapshot", 50, "3 9 alpha")).is_some());
+    assert!(reason("bravo", "aof", other("primary", 90, "9 15 alpha")).is_some());
+    assert_eq!(dataset("", "").reason_to_keep("bravo", None), None);
 }
 
 #[test]
-fn each_replica_that_leaves_is_made_outdated() {
-    let returns_unseen = |now| if now <= 300 { (1, 0, 0) } else { (2, 0, 0) };
-    assert_eq!(filler_times(1, &[10, 310], returns_unseen), [55, 346]);
+fn a_dump_is_kept_once_and_only_if_another_history_has_replaced_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let dump = folder.path().join("dump.rdb");
+    let server = |id: &str| dataset(&format!("master_replid:{}", id.repeat(40)), "").info;
+    let replace = |text: &str| {
+        fs::write(folder.path().join("temp"), text).unwrap();
+        fs::rename(folder.path().join("temp"), &dump).unwrap();
+    };
+    let files = || fs::read_dir(folder.path()).unwrap().count();
 
-    let one_after_the_other = |now| if now <= 300 { (2, 1, 1) } else { (2, 0, 0) };
-    assert_eq!(filler_times(2, &[10, 310], one_after_the_other), [55, 346]);
+    replace("first");
+    KeptDump::Doubtful.prepare(&dump, &server("a")).unwrap();
+    assert_eq!(KeptDump::settle(&dump, &server("a")).unwrap(), None);
+    assert_eq!(files(), 1);
 
-    let beside_a_foreign_replica = |now| if now <= 100 { (2, 2, 2) } else { (2, 1, 1) };
-    assert_eq!(filler_times(1, &[110], beside_a_foreign_replica), [155]);
+    for (old, new, expected) in [("a", "b", "first"), ("b", "c", "b")] {
+        KeptDump::Doubtful.prepare(&dump, &server(old)).unwrap();
+        replace(new);
+        let kept = KeptDump::settle(&dump, &server(new)).unwrap().unwrap();
+        assert_eq!(fs::read_to_string(kept).unwrap(), expected);
+        assert_eq!(files(), 2);
+    }
 }

@@ -49,8 +49,8 @@ codes! {
             "Nothing, unless a command failed or was slow: the choice may then have missed newer \
              data. Make the command answer quickly, also while no primary runs.";
         DataLost = "data-lost" [warning]:
-            "The new master began with a lower position than its predecessor had reported. With Redis \
-             and PostgreSQL, the difference is in bytes, and includes the servers' own traffic.",
+            "The master continues from a lower position than it or its predecessor had reported. With \
+             Redis and PostgreSQL, the difference is in bytes, and includes the servers' own traffic.",
             "Find out which writes are missing. To lose less, lower max_lag_on_failover.";
         Won = "won":
             "This node has the votes of a majority. It does not act as master before its lease is \
@@ -531,13 +531,13 @@ codes! {
              edits.",
             "Nothing: it fetches the newer cluster.yaml and tries again.";
         RefusedDataBehind = "refused-data-behind":
-            "The candidate's data is older than that voter's by more than `max_lag`, or its age is \
-             unknown.",
+            "The candidate's data is older than that voter's, by more than `max_lag` if that is set, \
+             or its age is unknown.",
             "Nothing: a node with newer data becomes master. If none can, run quorate transfer \
              NODE --force: changes that exist only in the newer data are lost.";
         RefusedBehindLastMaster = "refused-behind-last-master":
-            "The candidate's data is behind the last known position of the lost master by more \
-             than `max_lag_on_failover`, or its position is unknown.",
+            "The candidate's data is below the floor of the lost master's position, is behind that \
+             master by more than `max_lag_on_failover`, or has an unknown position.",
             "Bring the lost master back, or run quorate transfer NODE --force: changes that NODE \
              lacks are lost.";
         RefusedPositionConflict = "refused-position-conflict":
@@ -835,10 +835,10 @@ codes! {
             "One more failure would leave the cluster without a master.",
             "Restore what is missing. Three fully connected voters tolerate any single failure.";
         FailoverRisk = "failover-risk":
-            "Every possible successor of the master is not eligible, or is not known to be within \
-             `max_lag` and `max_lag_on_failover` of it.",
-            "Repair the replication or the service on the other nodes. `max_lag_on_failover` \
-             refuses a failover that would lose too much.";
+            "Every possible successor of the master is not eligible, or is not known to reach the \
+             floor of its position, or to be within `max_lag` and `max_lag_on_failover`.",
+            "Repair the replication or the service on the other nodes. The floor and \
+             `max_lag_on_failover` prevent a failover that would lose too much.";
         ClockOff = "clock-off":
             "Two clocks run at rates that differ by more than half of `drift`.",
             "Check the time daemon and the hypervisor of that machine.";

@@ -81,8 +81,13 @@ fn compared_value(policy: Policy, ranked_member: &RankedMember) -> String {
         known.unwrap_or_else(|| "data position unknown".to_owned())
     };
 
+    let by_name = || match ranked_member.freshness {
+        Some(_) => format!("{}, then by name", data()),
+        None => "by name".to_owned(),
+    };
+
     match policy {
-        Policy::LowestId => "by name".to_owned(),
+        Policy::LowestId => by_name(),
         Policy::Priority => format!("priority {}, {}", ranked_member.priority, data()),
         Policy::Seniority => {
             let age = Duration::from_secs(ranked_member.age.as_secs());
@@ -90,7 +95,7 @@ fn compared_value(policy: Policy, ranked_member: &RankedMember) -> String {
         }
         Policy::Freshest => format!("{}, priority {}", data(), ranked_member.priority),
         Policy::Sticky if ranked_member.is_incumbent => "the most recent master".to_owned(),
-        Policy::Sticky => "by name".to_owned(),
+        Policy::Sticky => by_name(),
     }
 }
 
@@ -102,9 +107,7 @@ fn ineligibility_text(ineligibility: Ineligibility) -> &'static str {
         }
         Ineligibility::OutOfSync => "its data is not marked as complete with `in_sync: true`",
         Ineligibility::DataBehind => "its data is older than another node's by more than `max_lag`",
-        Ineligibility::BehindLastMaster => {
-            "its data is behind the master's by more than `max_lag_on_failover`"
-        }
+        Ineligibility::BehindLastMaster => "its data is too far behind the master's",
         Ineligibility::Standby => "on standby: only if no other node can",
         Ineligibility::NotHeard => "unreachable",
         Ineligibility::Unhealthy => "not eligible: only if no other node can",
@@ -186,7 +189,7 @@ fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
             match limit {
                 LagLimit::MaxLag => format!("no successor is within max_lag: {lag}"),
                 LagLimit::OnFailover => {
-                    format!("no successor is within max_lag_on_failover: {lag}")
+                    format!("no successor has recent enough data: {lag}")
                 }
             }
         }

@@ -95,7 +95,7 @@ fn refusal(why: &HandoverRefusal, to: Option<&NodeId>) -> String {
 
     let advice = match (why, to) {
         (HeldOff, Some(to)) => format!("; `quorate online {to}` ends a step-down or standby"),
-        (DataBehind { .. }, Some(_)) | (NotUndone | FellBehind { .. }, _) => {
+        (DataBehind { .. } | NotUndone | FellBehind { .. }, _) => {
             let to = to.map_or("NODE", NodeId::as_str);
             format!("; `quorate transfer {to} --force` hands over anyway")
         }

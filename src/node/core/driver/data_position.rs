@@ -4,6 +4,7 @@
 
 use crossbeam_channel::Receiver;
 use quorate_protocol::effects::Input;
+use quorate_protocol::outlook::PositionService;
 
 use super::{Core, Driver};
 
@@ -15,11 +16,10 @@ impl Driver {
         self.process(core, Input::Tick);
     }
 
-    /// Sets whether the service that provided the `position` command has been removed from the
-    /// cluster (R98).
-    pub(crate) fn set_position_removed(&self, is_removed: bool) {
+    /// Sets what the record of the services says about the `position` command (R98).
+    pub(crate) fn set_position_service(&self, service: PositionService) {
         let mut core = self.lock();
-        core.node.set_position_removed(is_removed);
+        core.node.set_position_service(service);
         self.process(core, Input::Tick);
     }
 

@@ -36,6 +36,8 @@ fn full() -> StateMetadata {
     StateMetadata {
         has_given_up: true,
         last_master: Some(MasterPosition {
+            floor: Some(1),
+            last_write: Some(1),
             master: NodeId::new("alpha").unwrap(),
             term: Term(7),
             value: 9,

@@ -124,7 +124,7 @@ impl Master {
         if !now.has_surely_reached(self.shortest_term_end(state)) {
             return None;
         }
-        let has_successor = self.handover_check(state, now).best().is_some();
+        let has_successor = self.handover_check(state, now).for_reason(&reason).best().is_some();
         has_successor.then_some(reason)
     }
 

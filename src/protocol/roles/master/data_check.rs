@@ -11,7 +11,7 @@ use super::{Master, PlannedStop};
 use crate::data::message::HandoverRefusal;
 use crate::data::types::Moment;
 use crate::mutant::Rule;
-use crate::roles::handover::{self, Plan};
+use crate::roles::handover::Plan;
 use crate::roles::transition::Transition;
 use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
@@ -29,9 +29,9 @@ pub(crate) struct DataCheck {
 }
 
 impl DataCheck {
-    /// Returns the initial state for the handover `plan`. A forced transfer needs no comparison.
+    /// Returns the initial state for the handover `plan`.
     pub(crate) fn of(plan: &Plan) -> Self {
-        Self { is_named: plan.to.is_some(), stopped_at: None, is_done: plan.is_forced }
+        Self { is_named: plan.to.is_some(), stopped_at: None, is_done: false }
     }
 }
 
@@ -42,15 +42,12 @@ impl Master {
     pub(super) fn check_data(&mut self, state: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.clone()?;
         let PlannedStop { reason, successor, .. } = stop.clone();
-        let max_lag = handover::lag_limit(state, &reason);
+        // A forced transfer accepts any lag, but its samples show the successor what it lacks (R306).
+        let max_lag = if self.is_forced { None } else { state.handover_lag_limit(&reason) };
 
-        // The master has to compare its data with the successor's only if all of these hold:
-        // - It has run the services, and so may have written data.
-        // - The choice of the successor depends on how up to date the data is.
-        // - It is not about to run for election again itself.
-        let needs_check = self.has_acted
-            && (max_lag.is_some() || state.elects_by_data())
-            && !stop.is_for_next_term(state);
+        // The master has to compare its data with the successor's only if it has run the services,
+        // and is not about to run for election again itself.
+        let needs_check = self.has_acted && !stop.is_for_next_term(state);
         if !needs_check || !state.keeps(Rule::SampleAfterStop) {
             self.data_check.is_done = true;
         }

@@ -482,6 +482,7 @@ impl Master {
             state,
             lease: &self.lease_renewal.lease,
             replication: &self.replication,
+            max_lag: state.lag_limit(),
             now,
         }
     }

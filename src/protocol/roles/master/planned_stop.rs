@@ -529,7 +529,8 @@ impl Master {
         if stop.is_named {
             return None;
         }
-        check.successors(stop.choices.as_deref(), state.lag_limit()).into_iter().next()
+        let max_lag = state.handover_lag_limit(&stop.reason);
+        check.successors(stop.choices.as_deref(), max_lag).into_iter().next()
     }
 
     /// Cancels the handover, and makes this node run for election in the next term. The current
@@ -550,6 +551,15 @@ impl Master {
         state.was_fault_called_off = stop.kind == EndKind::Fault;
         if why == HandoverRefusal::NotUndone {
             note_failed_cleanup(state, &stop.reason, now);
+        }
+
+        // The successor would seem current again at once, and each attempt stops the services (R308).
+        if matches!(why, HandoverRefusal::FellBehind { .. }) {
+            if stop.reason == StopReason::Failback {
+                state.last_master.has_failback_fallen_behind = true;
+            } else if stop.reason == StopReason::Standby {
+                state.back_off(now);
+            }
         }
 
         if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker

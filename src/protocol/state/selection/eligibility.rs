@@ -152,10 +152,10 @@ impl NodeState {
         Handicap { resort, severity: self.severity_of(&rival.id, now) }
     }
 
-    /// Returns whether the data position `one` is more than `max_lag` behind the position `other`.
-    /// Returns false if no limit is configured, or if `other` is unknown.
+    /// Returns whether the data position `one` is too far behind the position `other` of a rival.
+    /// Returns false if no limit applies, or if `other` is unknown.
     fn lags(&self, one: Option<u64>, other: Option<u64>) -> bool {
-        let Some(max_lag) = self.durable().accepted.config.election.max_lag else { return false };
+        let Some(max_lag) = self.lag_limit_among_rivals() else { return false };
         let Some(other) = other else { return false };
         vote::is_older(one, other, max_lag) && self.keeps(Rule::RankByLag)
     }

@@ -9,7 +9,7 @@
 //!
 //! A mere preference does not justify the risk of an outage. So there is no failback while the
 //! preferred node has any known problem, or while the master's last attempt to stop a service has
-//! failed.
+//! failed. By default, a failback also waits until it would lose no data (R308).
 //!
 //! This module also builds and receives the `Outlook`, in which nodes report upcoming changes of
 //! master to each other.
@@ -107,7 +107,8 @@ fn failback_target(
     let qualifies = member.may_lead()
         && member.standby.is_none()
         && preference::displaces_me(state, &member.id, now)
-        && suitability.is_beyond_doubt();
+        && suitability.is_beyond_doubt()
+        && has_data_for_failback(state, &member.id, now);
     if !qualifies || (suitability.is_excused && has_failback_broken_a_service(state)) {
         return None;
     }
@@ -138,6 +139,16 @@ fn failback_target(
     Some(FailbackTarget { failback, overdue })
 }
 
+/// Returns whether a failback to `target` is known to lose no more data than is allowed (R308).
+fn has_data_for_failback(state: &NodeState, target: &NodeId, now: Moment) -> bool {
+    let is_own_position_unknown = state.sampler.has_command && state.fitness.freshness.is_none();
+    if is_own_position_unknown || state.last_master.has_failback_fallen_behind {
+        return false;
+    }
+    let max_lag = state.handover_lag_limit(&StopReason::Failback);
+    state.check_successor_data(target, max_lag, now).is_ok()
+}
+
 /// Returns whether the last failback has failed, and a service may still count as failing on some
 /// follower. The service was then probably repaired on this master alone, and would fail on the
 /// other excused nodes too (R177).
@@ -155,7 +166,7 @@ impl NodeState {
     }
 
     /// Starts or doubles the pause between automatic handovers. Called when a handover was
-    /// cancelled because this master's cleanup failed.
+    /// cancelled for a reason that the next one would meet too.
     pub(crate) fn back_off(&mut self, now: Moment) {
         let length = self.handover_backoff.map_or(BACKOFF_MIN, |it| it.length.saturating_mul(2));
         self.handover_backoff = Some(HandoverBackoff { since: now, length });

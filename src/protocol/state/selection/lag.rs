@@ -2,7 +2,8 @@
 //! R99).
 //!
 //! A node's data position, called "freshness" in the code, is a number that its `position` command
-//! prints. Higher means newer.
+//! prints. Higher means newer. The command may also print a *floor*, which is the least position
+//! that a successor must have. The floor works like a `max_lag_on_failover` that the master computes.
 //!
 //! `max_lag_on_failover` follows Patroni's `maximum_lag_on_failover` (see `is_lagging` and
 //! `manual_failover_process_no_leader` in patroni/ha.py). A replica cannot be elected if it is more
@@ -13,15 +14,16 @@
 
 use core::time::Duration;
 
-use crate::data::effects::Event;
-use crate::data::membership::Member;
+use crate::data::effects::StopReason;
+use crate::data::membership::{Member, Policy};
 use crate::data::message::{HandoverRefusal, PeerState};
-use crate::data::outlook::{GROWTH_MAX, KnownLoss, MasterPosition};
-use crate::data::types::{Moment, NodeId, Term};
+use crate::data::outlook::{GROWTH_MAX, MasterPosition, PositionService};
+use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
+use crate::state::selection::loss::LossWatch;
 use crate::state::vote;
 
 /// The minimum interval between two early writes of the master's position to disk. An early write
@@ -29,23 +31,30 @@ use crate::state::vote;
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
 /// The interval at which the master's position is written to disk while it grows normally.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
+/// That interval once the floor has passed the stored position. Any copy may return from a power
+/// failure with older data than it had, and is then compared with the stored position.
+const FLOOR_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The last known data position of the most recent master. Empty if `max_lag_on_failover` is not
-/// set, or if the service that defined the `position` command has been removed.
+/// The last known data position of the most recent master. Empty if no master has reported one, or
+/// if the service that defined the `position` command has been removed.
 ///
 /// | field | written by | when |
 /// |---|---|---|
 /// | `known` | `watch_last_master` | this node is the active master, or was the last one |
 /// | `known` | `on_peer_last_master` | a voter reports a newer position |
-/// | `loss` | `watch_loss` | this node begins to act, or its master reports a loss |
+/// | `losses` | the module `loss` | this node acts, or its master reports a loss |
+/// | `has_failback_fallen_behind` | `Master::call_off`, `on_peer_last_master` | see the field |
 /// | the other three | `store_last_master` | a write to disk is due or urgent |
-/// | all | `watch_last_master` | cleared while the limit or the service is missing |
+/// | all | `watch_last_master` | cleared while the service is removed |
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct LastMaster {
     /// The newest position of the last master that this process knows.
     pub(crate) known: Option<MasterPosition>,
-    /// The last loss that this process has reported, and the term of the master that had it.
-    loss: Option<(Term, KnownLoss)>,
+    pub(super) losses: LossWatch,
+    /// Whether this master has stopped its services for a failback, and then had newer data than
+    /// the target. That could happen again, so it tries no further failback until another node has
+    /// been master (R308).
+    pub(crate) has_failback_fallen_behind: bool,
     /// The last master's position as it is stored on disk for the next daemon process.
     pub(crate) stored: Option<MasterPosition>,
     /// When `stored` was last updated, or `None` if this process has not updated it yet.
@@ -111,10 +120,48 @@ impl NodeState {
         Some((master, value))
     }
 
-    /// Returns the stricter of the configured limits `max_lag` and `max_lag_on_failover`.
+    /// Returns the strictest of `max_lag`, `max_lag_on_failover` and the distance from the last
+    /// master's position to its floor.
     pub(crate) fn lag_limit(&self) -> Option<u64> {
         let election = self.durable().accepted.config.election;
-        election.max_lag.into_iter().chain(election.max_lag_on_failover).min()
+        let on_failover = match &self.last_master.known {
+            Some(last) => last.lag_limit(election.max_lag_on_failover),
+            None => election.max_lag_on_failover,
+        };
+        election.max_lag.into_iter().chain(on_failover).min()
+    }
+
+    /// Returns how far a successor's data may be behind in a handover for `reason`. If cluster.yaml
+    /// sets no limit, a master that could just as well continue allows no lag at all (R308).
+    pub(crate) fn handover_lag_limit(&self, reason: &StopReason) -> Option<u64> {
+        let election = self.durable().accepted.config.election;
+        let is_configured = election.max_lag.or(election.max_lag_on_failover).is_some();
+        let is_voluntary = matches!(
+            reason,
+            StopReason::StepDownAsked | StopReason::Failback | StopReason::Standby
+        ) && self.keeps(Rule::VoluntaryMoveLosesNothing);
+
+        if !is_configured && (is_voluntary || *reason == StopReason::TransferAsked) {
+            return Some(0);
+        }
+        self.lag_limit()
+    }
+
+    /// Returns whether the newest copy goes first, because cluster.yaml sets neither `max_lag` nor
+    /// a policy that ranks something else above the data (R307).
+    pub(crate) fn prefers_newest_copy(&self) -> bool {
+        let election = self.durable().accepted.config.election;
+        let allows_it = match election.policy {
+            Policy::LowestId | Policy::Freshest | Policy::Sticky => true,
+            Policy::Priority | Policy::Seniority => false,
+        };
+        allows_it && election.max_lag.is_none() && self.keeps(Rule::NewestCopyWins)
+    }
+
+    /// Returns how far a candidate may be behind its rivals in an election (R72, R307).
+    pub(crate) fn lag_limit_among_rivals(&self) -> Option<u64> {
+        let max_lag = self.durable().accepted.config.election.max_lag;
+        max_lag.or(self.prefers_newest_copy().then_some(0))
     }
 
     /// Checks, before a handover, that the data of `target` is at most `max_lag` behind this
@@ -150,7 +197,10 @@ impl NodeState {
     /// case, this returns the highest known position among this node and the other voters that may
     /// become master.
     fn written_position(&self, now: Moment) -> Option<u64> {
-        let own = self.freshness().or(self.last_master.known.as_ref().map(|last| last.value));
+        // Without a command and a limit, the known position may be a relic of an earlier setup.
+        let is_known_relevant = self.sampler.has_command || self.lag_limit().is_some();
+        let known = self.last_master.known.as_ref().filter(|_| is_known_relevant);
+        let own = self.freshness().or(known.map(|last| last.value));
         // This master's own data position (`own`) is up to date while its services run. After they
         // have stopped, `own` is up to date only if the master has measured it again for the
         // handover.
@@ -197,6 +247,7 @@ impl NodeState {
 
         if self.is_newer_master_position(reported, from, presence, now) {
             self.last_master.known = Some(reported.clone());
+            self.last_master.has_failback_fallen_behind &= reported.master == self.me;
         }
     }
 
@@ -216,7 +267,7 @@ impl NodeState {
 
         // Always accept a report from the active master itself, even if it has a lower data
         // position than the known one. Any other report for the same term is accepted only if its
-        // position is higher.
+        // position is higher, or else its floor.
         let is_from_master = reported.master == *from;
         let is_sender_acting = presence.follows.as_ref() == Some(from);
         if is_from_master && is_sender_acting {
@@ -226,14 +277,13 @@ impl NodeState {
         // A position that another voter merely relays is accepted only while this node follows no
         // master.
         let is_source_accepted = is_from_master || self.follows(now).is_none();
-        is_source_accepted && reported.value > known.value
+        is_source_accepted && (reported.value, reported.floor) > (known.value, known.floor)
     }
 
     /// Records this node's data position if it is or was the last master, and decides whether to
     /// write the position to disk. Called in every step of the state machine.
     pub(crate) fn watch_last_master(&mut self, now: Moment) {
-        let has_limit = self.durable().accepted.config.election.max_lag_on_failover.is_some();
-        if !has_limit || self.sampler.is_position_removed {
+        if self.sampler.position_service == PositionService::Removed {
             self.last_master = LastMaster::default();
             return;
         }
@@ -241,51 +291,43 @@ impl NodeState {
         self.watch_loss(now);
 
         let own = self.freshness();
-        let term = self.term();
-        let known = &mut self.last_master.known;
         if self.safety.activity.is_acting() {
-            // If this master's own position is currently unknown, keep the last known one as a
-            // lower bound.
-            let value = own.or(known.as_ref().map(|known| known.value));
-            *known = value.map(|value| MasterPosition { master: self.me.clone(), term, value });
-        } else if let Some(known) = known
+            self.last_master.known = self.acting_position();
+        } else if let Some(known) = &mut self.last_master.known
             && known.master == self.me
         {
             // This node was the last master, and has stopped. A measurement taken after the stop
             // may include its final writes, so raise the recorded position if necessary.
+            let written = self.fitness.last_write.or(own).unwrap_or(0).max(known.written());
             known.value = known.value.max(own.unwrap_or(0));
+            known.floor = known.floor.max(self.fitness.floor);
+            known.last_write = (written != known.value).then_some(written);
         }
+        #[cfg(test)]
+        mutant::forget_floor(self);
 
         self.store_last_master(now);
     }
 
-    /// Returns what this node lacked when it took over, if it is the active master (R306).
-    pub(crate) fn own_loss(&self) -> Option<KnownLoss> {
-        let (term, loss) = self.last_master.loss?;
-        (self.safety.activity.is_acting() && term == self.term()).then_some(loss)
-    }
+    /// Returns the position that this node reports as the active master.
+    fn acting_position(&self) -> Option<MasterPosition> {
+        let known = self.last_master.known.as_ref();
+        let master = self.me.clone();
+        let term = self.term();
 
-    /// Reports once what the master of this term lacks (R306).
-    fn watch_loss(&mut self, now: Moment) {
-        let loss = if self.safety.activity.is_acting() {
-            self.loss_at_takeover()
-        } else {
-            let master = self.follows(now).and_then(|master| self.peers.get(&master));
-            master.and_then(|it| it.presence.outlook.as_ref()?.loss)
+        let Some(value) = self.fitness.freshness else {
+            // The last known position remains as a lower bound. So does its floor, unless the
+            // command was taken out of node.yaml: no node would ever reach that floor again.
+            let known = known?;
+            let is_command_gone = !self.sampler.has_command
+                && self.sampler.position_service == PositionService::Absent;
+            let floor = if is_command_gone { None } else { known.floor };
+            return Some(MasterPosition { master, term, floor, ..*known });
         };
 
-        let Some(loss) = loss else { return };
-        let report = (self.term(), loss);
-        if self.last_master.loss.replace(report) != Some(report) {
-            self.event(Event::TookOverBehind(loss));
-        }
-    }
-
-    /// Compares this master's position with its predecessor's, until its own has replaced that.
-    fn loss_at_takeover(&self) -> Option<KnownLoss> {
-        let last = self.last_master.known.as_ref().filter(|last| last.master != self.me)?;
-        let difference = last.value.saturating_sub(self.fitness.freshness?);
-        (difference > 0).then_some(KnownLoss(difference))
+        let earlier = known.filter(|known| known.master == master).map(MasterPosition::written);
+        let last_write = earlier.filter(|earlier| *earlier > value).or(self.fitness.last_write);
+        Some(MasterPosition { master, term, value, floor: self.fitness.floor, last_write })
     }
 
     /// Schedules the last master's position for writing to disk, if a write is due.
@@ -296,14 +338,16 @@ impl NodeState {
         }
         let Some(known) = known else { return };
 
-        // Write the master's data position to disk every `WRITE_INTERVAL`, before a shutdown, and
+        // Write the master's data position to disk at intervals, before a shutdown, and
         // when the term or the database's epoch changes. A new epoch shows as a jump of the
         // position by more than `GROWTH_MAX`.
         let is_new_term_or_epoch = stored.as_ref().is_none_or(|stored| {
             stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
         });
+        let has_floor_passed = stored.as_ref().is_some_and(|it| known.floor > Some(it.value));
+        let interval = if has_floor_passed { FLOOR_WRITE_INTERVAL } else { WRITE_INTERVAL };
         let since_last_write = now.waited_since(stored_at.unwrap_or(self.started));
-        let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= WRITE_INTERVAL;
+        let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= interval;
 
         // Write the master's data position to disk ahead of schedule if the stored value is too old
         // (R98). After a restart, candidates are compared with the stored value, and an old one

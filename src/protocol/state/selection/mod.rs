@@ -7,6 +7,7 @@ pub(crate) mod preference;
 pub(crate) mod eligibility;
 pub(crate) mod sampling;
 pub(crate) mod lag;
+mod loss;
 pub(crate) mod failback;
 pub(crate) mod failback_count;
 pub mod placement;

@@ -69,6 +69,11 @@ pub(crate) struct Database {
     /// An offset that is added to the data position of each write. A test raises it to simulate a
     /// new epoch of the database.
     pub(crate) offset: u64,
+    /// How far below its position each `position` command puts the floor, if it prints one.
+    pub(crate) floor_distance: Option<u64>,
+    /// Whether each run of a `position` command prints a higher number than any before, as with
+    /// replicas of a database outside the cluster.
+    pub(crate) is_always_rising: bool,
     /// The term of the master that made the last write.
     writer: Option<Term>,
 }
@@ -85,6 +90,8 @@ impl World {
             chance: None,
             is_lossless: true,
             offset: 0,
+            floor_distance: None,
+            is_always_rising: false,
             writer: None,
         });
 
@@ -137,7 +144,12 @@ impl World {
     /// The command reads the position at its very start. That is the worst case, because the value
     /// is then as stale as possible when the command ends.
     fn request_sample(&mut self, node: usize) {
-        let Some(Database { replicas, chance, .. }) = &mut self.database else { return };
+        let Some(Database { replicas, chance, is_always_rising, .. }) = &mut self.database else {
+            return;
+        };
+        if *is_always_rising {
+            replicas[node].position = replicas.iter().map(|it| it.position + 1).max().unwrap();
+        }
         let replica = &mut replicas[node];
         if replica.is_running {
             replica.is_requested = true;
@@ -178,10 +190,11 @@ impl World {
                     .put(self.now.after(pause), Due::Data(DataEvent::SampleDue { node, run }));
 
                 // Report the result to the daemon.
-                self.feed(
-                    node,
-                    Input::Condition(Fitness { freshness: value, ..Fitness::default() }),
-                );
+                let floor = value
+                    .zip(database.floor_distance)
+                    .map(|(value, distance)| value.saturating_sub(distance));
+                let fitness = Fitness { freshness: value, floor, ..Fitness::default() };
+                self.feed(node, Input::Condition(fitness));
                 self.feed(node, Input::Sampled { began });
             }
             // The event is stale: a newer run of the `position` command has started since it was
@@ -197,7 +210,7 @@ impl World {
         let Some(master) = self.acting() else { return };
         let Some(term) = self.machines[master].acting() else { return };
         let Some(database) = &mut self.database else { return };
-        let Database { replicas, confirmed, chance, is_lossless, offset, writer } = database;
+        let Database { replicas, confirmed, chance, is_lossless, offset, writer, .. } = database;
 
         // At the first write of a term, check that the new master has every confirmed write.
         let master_position = replicas[master].position;

@@ -141,7 +141,7 @@ pub(super) fn of_event(event: &Event) -> Option<String> {
             format!("is not elected in {term:?}: {}", reasons.join(", "))
         }
         Event::Compared { term, .. } => format!("has compared the data for {term:?}"),
-        Event::TookOverBehind(loss) => loss.to_string(),
+        Event::DataLost(loss) => loss.to_string(),
         Event::Won { term } => format!("has won {term:?}"),
         Event::Elected { term, election_timing } => format!(
             "is elected in {term:?}: {} ms to notice, {} ms for votes, {} ms for the lease",

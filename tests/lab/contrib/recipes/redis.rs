@@ -52,6 +52,11 @@ fn a_replica_that_has_lacked_a_small_write_for_a_minute_is_outdated_and_a_shorte
 }
 
 #[test]
+fn a_primary_with_an_older_snapshot_waits_for_the_replica_and_then_reports_the_loss() {
+    play(DEBIAN, "two late_replica lost_replica");
+}
+
+#[test]
 fn an_estimated_offset_does_not_decide_after_a_power_cut() {
     play(REDIS_8, "two all_off_with_aof");
 }
@@ -148,7 +153,7 @@ fn a_frozen_server_has_no_position() {
 fn a_server_without_the_configured_password_is_still_read() {
     let Some(server) = Server::start() else { return };
     server.ask("ACL SETUSER default nopass");
-    assert_eq!(server.task("position").printed(), "0\n");
+    assert_eq!(server.task("position").printed(), "0 0 0\n");
 }
 
 #[test]

@@ -31,6 +31,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     ("Relay", "while one voter is the gateway of another"),
     ("Invite.address", "with `invite --address`"),
     ("Peer.dial_failure", "while a peer is reached by its callback"),
+    ("Freshness.floor", "if the `position` command prints one"),
     ("Rank.lagging", "with `max_lag`"),
     ("Ranking.lag_blocker", "with `max_lag`"),
     ("Ranking.next_step", "while a service is down: the tests of services read it"),
@@ -187,6 +188,7 @@ fn all_json_output_matches_the_schema_and_every_field_occurs_with_a_value() {
 
     let node = cluster.node("charlie");
     node.ask(&["set-position", "7"]).printed();
+    cluster.node("alpha").ask(&["set-position", "7"]).printed();
     eventually("bravo reports why its health and position commands fail", || {
         let report = status(&mut cluster, "bravo");
         let reasons = [&report["health"]["reason"], &report["freshness"]["reason"]];

@@ -52,8 +52,9 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
         return "no server had saved them"
 
     is_alone = all(history.between(*outage, UNREACHABLE, it) or history.between(*outage, NETWORK, new) for it in erased)
-    if persistence != "aof" and new == old and history.between(*outage, RESTARTS, new) and is_alone:
-        return "the primary restarted alone"
+    is_late = loss.after.at - loss.before.at > LATE_START_S
+    if persistence != "aof" and new == old and history.between(*outage, RESTARTS, new) and is_alone and is_late:
+        return "the primary restarted alone, and has waited"
 
     if loss.exceeds_limits(set().union(*erased.values()), UNREPORTED_S):
         return None
@@ -65,7 +66,6 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
 
     # A server that was off at the last write cannot have taken over without a restart.
     if history.between(loss.before.at + 1, loss.before.at + 1, ["power_cut"], new):
-        is_late = loss.after.at - loss.before.at > LATE_START_S
         return "the last primary came late" if persistence != "aof" and is_late and is_alone else None
 
     since_first = loss.writes[0].at - 1, loss.after.at

@@ -10,7 +10,7 @@ use core::time::Duration;
 use super::SAMPLE_WAIT;
 use crate::data::effects::{ComparedPosition, Event};
 use crate::data::membership::Member;
-use crate::data::message::VoteRequest;
+use crate::data::message::{VoteRefusal, VoteRequest};
 use crate::data::outlook::SampleState;
 use crate::data::types::{Moment, NodeId, Term};
 use crate::mutant::Rule;
@@ -25,7 +25,7 @@ impl NodeState {
     /// - One from each competing voter, begun after that voter lost contact with the master.
     pub(crate) fn collect_samples_to_stand(&mut self, blocked_until: Moment, now: Moment) -> bool {
         let is_forced = self.is_forced && self.is_asked_to_stand(now);
-        if !self.elects_by_data() || is_forced || !self.keeps(Rule::SampleAfterLoss) {
+        if is_forced || !self.keeps(Rule::SampleAfterLoss) {
             return true;
         }
 
@@ -47,6 +47,25 @@ impl NodeState {
         let Some(report) = self.sample_report_of(&rival.id) else { return false };
         let is_pending = report.state == SampleState::Awaited || report.survey.is_some();
         is_pending && self.heard(rival, now).is_some_and(|peer| peer.presence.is_vote_ready)
+    }
+
+    /// Returns whether this node refuses candidates with older data although `max_lag` is not set
+    /// (R307). It does so only if it could be elected instead.
+    ///
+    /// The objection ends in time for a last-resort candidate to have had its turn. Otherwise
+    /// positions that keep rising without a master would make each voter refuse the others for ever.
+    pub(crate) fn objects_to_older_data(&self, now: Moment) -> bool {
+        let has_ended = self.sampler.first_objection.is_some_and(|first| {
+            now.waited_since(first) >= self.dead_after() * 3 && self.keeps(Rule::ObjectionEnds)
+        });
+        let could_lead = self.is_able() && self.may_stand_unasked();
+        self.prefers_newest_copy() && self.sampler.has_command && could_lead && !has_ended
+    }
+
+    pub(crate) fn note_verdict(&mut self, verdict: &Result<(), VoteRefusal>, now: Moment) {
+        if matches!(verdict, Err(VoteRefusal::DataBehind { .. })) {
+            self.sampler.first_objection.get_or_insert(now);
+        }
     }
 
     /// Defers a vote request that would otherwise be granted, until this node has a recent enough
@@ -93,7 +112,7 @@ impl NodeState {
     /// Returns the extra time that a candidate allows for vote replies. A voter may have to take a
     /// sample before it can reply.
     pub(crate) fn vote_delay(&self) -> Duration {
-        let has_limit = self.durable().accepted.config.election.max_lag.is_some();
+        let has_limit = self.lag_limit_among_rivals().is_some();
         let may_defer =
             has_limit && self.other_voters().any(|it| self.sample_report_of(&it.id).is_some());
         if may_defer { SAMPLE_WAIT } else { Duration::ZERO }

@@ -14,7 +14,7 @@
 //! | decision | sampled on | the sample must begin after |
 //! |---|---|---|
 //! | to run for election, and in which order | every possible candidate | that node became free to run |
-//! | to vote under `max_lag` | the voter | the vote request or the master's release has arrived |
+//! | to vote, if older data is refused | the voter | the vote request or the master's release has arrived |
 //! | to hand over | every voter | the handover is planned, and again after the master's programs have exited |
 //!
 //! This file orders the samples and reports them. The module `election` has the first two decisions
@@ -41,6 +41,7 @@
 //! | `fallback_position` | `sampled` and `forget_last_election`, if the position is known | `forget_last_election`, if it is unknown |
 //! | `no_writer_since` | `watch_samples`, when the master is lost | `watch_samples`, while a master may write; `note_release` |
 //! | `deferred_votes` | `defer_vote` | `take_ready_votes`, when the wait is over |
+//! | `first_objection` | `note_verdict`, when this node first refuses older data | `forget_last_election` |
 //! | `own_survey` | `NodeState::survey` | `end_survey`, when the handover is decided or the mastership ends |
 //! | `received_survey` | `on_peer_sample`, when a new survey arrives | `on_peer_sample`, when the master sends none; `watch_samples`, when the master is lost |
 //! | `has_news` | `sampled`, `watch_samples` (timeout), `NodeState::survey` | `take_news` |
@@ -53,9 +54,8 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use crate::data::membership::Policy;
 use crate::data::message::{PeerState, VoteRequest};
-use crate::data::outlook::{SampleReport, SampleState};
+use crate::data::outlook::{PositionService, SampleReport, SampleState};
 use crate::data::types::{Moment, NodeId};
 use crate::state::activity::Activity;
 use crate::state::deadline::NextDeadline;
@@ -71,9 +71,8 @@ pub(crate) struct Sampler {
     /// Whether this node has a `position` command. Set by `Node::with_position_command` and
     /// `Node::set_position_command`.
     pub(crate) has_command: bool,
-    /// Whether the service that defined the `position` command has been removed from the cluster.
-    /// Set by `Node::set_position_removed`.
-    pub(crate) is_position_removed: bool,
+    /// Set by `Node::set_position_service`.
+    pub(crate) position_service: PositionService,
 
     // This node's own samples.
     /// When the last completed sample began, whether it succeeded or failed. Set by `sampled`.
@@ -108,6 +107,8 @@ pub(crate) struct Sampler {
     /// The vote requests that wait for a sample, by candidate. Each comes with a time: the sample
     /// must begin then or later.
     deferred_votes: BTreeMap<NodeId, (VoteRequest, Moment)>,
+    /// When this node first refused a candidate with older data since there was a master (R307).
+    first_objection: Option<Moment>,
     /// The survey that this node is conducting as master.
     own_survey: Option<Survey>,
     /// The survey that this node is answering as a follower. While it is set, `sample_report`
@@ -252,19 +253,10 @@ impl NodeState {
         // The service that defined the `position` command may have been removed from the cluster,
         // while this node still has its file and keeps running the command. Report no position in
         // that case.
-        if self.sampler.is_position_removed {
+        if self.sampler.position_service == PositionService::Removed {
             return None;
         }
         self.fitness.freshness.or(self.sampler.fallback_position)
-    }
-
-    /// Returns whether the outcome of an election can depend on the nodes' data positions.
-    pub(crate) fn elects_by_data(&self) -> bool {
-        let is_ranked = match self.durable().accepted.config.election.policy {
-            Policy::Priority | Policy::Seniority | Policy::Freshest => true,
-            Policy::LowestId | Policy::Sticky => false,
-        };
-        is_ranked || self.lag_limit().is_some()
     }
 
     // ---- samples -------------------------------------------------------------------------
@@ -343,7 +335,7 @@ impl NodeState {
             // The master has just been lost or has released its term, so an election is coming.
             self.sampler.no_writer_since = Some(now);
             self.sampler.received_survey = None;
-            if self.elects_by_data() && self.may_lead() {
+            if self.may_lead() {
                 self.order_and_poll_sample(now, now);
             }
         }
@@ -384,13 +376,13 @@ impl NodeState {
             .any(|peer| peer.presence.follows.is_some())
     }
 
-    /// Resets the two fields that apply to only one election: `fallback_position` and
-    /// `has_timed_out`. Called while this node or the master that it follows is active, except
-    /// while this node answers a survey.
+    /// Resets the fields that apply to only one election. Called while this node or the master that
+    /// it follows is active, except while this node answers a survey.
     ///
     /// If a sample fails during that time, the position counts as unknown.
     fn forget_last_election(&mut self) {
         self.sampler.fallback_position = self.fitness.freshness;
+        self.sampler.first_objection = None;
 
         // Keep the timeout flag while an order is pending, because the command may be hanging.
         if self.sampler.pending_orders.is_none() {

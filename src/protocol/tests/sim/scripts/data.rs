@@ -60,6 +60,39 @@ pub(super) fn a_majority_lacks_the_newest_data(mut stage: TestCluster) {
     assert!(stage.acting() == Some(E), "P8 the newest data of all that are heard wins");
 }
 
+/// R307: without any election key, the last writes reach only C, which is on standby.
+pub(super) fn only_a_last_resort_has_the_last_writes(mut stage: TestCluster) {
+    stage.run_database(Customs { standby: 1 << C, ..Customs::PLAIN });
+    stage.replica(B).is_stalled = true;
+    stage.isolate(A);
+    await_other_master(&mut stage);
+}
+
+/// R307: the positions keep rising without a master, so each voter finds the candidate behind.
+pub(super) fn positions_rise_without_a_master(mut stage: TestCluster) {
+    stage.run_database(Customs::PLAIN);
+    stage.accept_loss();
+    stage.database().is_always_rising = true;
+    stage.crash(A);
+    stage.run_for(SECOND * 20);
+    assert!(stage.acting().is_some(), "P7 a preference for newer data leaves a master");
+}
+
+/// R308: the master is put on standby while both replicas lack its writes.
+pub(super) fn a_standby_meets_older_copies(mut stage: TestCluster) {
+    stage.run_database(Customs::PLAIN);
+    for node in [B, C] {
+        stage.replica(node).is_stalled = true;
+    }
+    stage.run_for(SECOND);
+    stage.edit_customs(A, Customs { standby: 1 << A, ..Customs::PLAIN });
+    stage.run_for(SECOND * 20);
+    assert!(stage.acting() == Some(A), "P9 a voluntary handover loses no data");
+
+    stage.replica(C).is_stalled = false;
+    stage.await_master(C);
+}
+
 /// R97: the successor stops receiving writes while the master's programs are stopping. The handover
 /// must be cancelled.
 pub(super) fn the_successor_misses_the_last_writes(mut stage: TestCluster) {
@@ -84,6 +117,17 @@ pub(super) fn the_successor_misses_the_last_writes(mut stage: TestCluster) {
 /// restart. B must not take over.
 pub(super) fn all_restart_without_the_master(mut stage: TestCluster) {
     stage.run_database(LIMITED);
+    restart_beside_a_stale_replica(stage);
+}
+
+/// R98: the same with a floor, and without any election key.
+pub(super) fn all_restart_below_the_floor(mut stage: TestCluster) {
+    stage.database().floor_distance = Some(100);
+    stage.run_database(Customs::PLAIN);
+    restart_beside_a_stale_replica(stage);
+}
+
+fn restart_beside_a_stale_replica(mut stage: TestCluster) {
     stage.run_for(SECOND * 10);
     stage.accept_loss();
     stage.replica(B).is_stalled = true;

@@ -38,6 +38,7 @@ mod availability;
 mod renames;
 mod handovers;
 mod edits;
+mod floors;
 mod workers;
 
 use std::collections::BTreeMap;

@@ -46,6 +46,8 @@ pub(super) struct Plan {
     pub(super) only_alerts: Option<Workload>,
     /// Whether the `disk` service has a `position` command.
     pub(super) has_position: bool,
+    /// Whether that command prints a floor, which equals the position.
+    pub(super) has_floor: bool,
     /// Whether the `disk` service has `backup` steps, which run on followers.
     pub(super) has_backup: bool,
     /// Whether the command of the `web` service fails until the disk has started on the same
@@ -74,6 +76,7 @@ impl Plan {
             program: None,
             only_alerts: None,
             has_position: false,
+            has_floor: false,
             has_backup: false,
             web_needs_disk: false,
             has_address: false,

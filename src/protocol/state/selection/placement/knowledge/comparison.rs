@@ -2,6 +2,7 @@
 //! decide whether an operator may move mastership to an unfit node (R176, R177).
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use crate::data::fitness::{Doubt, Suitability, Unfitness};
 use crate::data::membership::Member;
@@ -37,13 +38,17 @@ impl NodeState {
         }
     }
 
-    /// Sorts `members` with the most suitable node first. The election policy breaks ties (R175).
+    /// Sorts `members` with the most suitable node first. Newer data (R307), and then the election
+    /// policy, break ties (R175).
     pub(crate) fn by_suitability<'a>(
         &self,
         members: impl Iterator<Item = &'a Member>,
         now: Moment,
     ) -> Vec<&'a Member> {
         let mut ordered = preference::order(self, members, now);
+        if self.prefers_newest_copy() {
+            ordered.sort_by_key(|member| Reverse(self.estimated_freshness(member, now)));
+        }
         ordered.sort_by_key(|member| self.severity_of(&member.id, now));
         ordered
     }

@@ -80,6 +80,8 @@ pub(super) struct DaemonFiles {
     /// The output of the `position` command, which measures how fresh this node's data is. `None`
     /// if the node has no such command.
     pub(super) position: Option<u64>,
+    /// Whether that command prints its position as the floor too.
+    has_floor: bool,
     /// Whether a `fence` hook is configured.
     has_fence: bool,
     /// Whether a runner on this machine has ever reported that its services need a cleanup.
@@ -104,6 +106,7 @@ impl DaemonFiles {
             is_sick: false,
             is_outdated: false,
             position: if plan.has_position && index < plan.machines { Some(1) } else { None },
+            has_floor: plan.has_floor,
             has_fence: plan.has_fence,
             has_cleanup_marker: false,
             services: plan.services(index).keys().map(|name| name.as_str().into()).collect(),

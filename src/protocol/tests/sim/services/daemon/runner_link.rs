@@ -138,7 +138,9 @@ impl Daemon {
                 .collect(),
         };
 
-        let mut fitness = Fitness { unfitness, services, freshness: self.freshness };
+        let floor = if files.has_floor { self.freshness } else { None };
+        let mut fitness =
+            Fitness { unfitness, services, freshness: self.freshness, floor, last_write: None };
         if let Some(first_service) = fitness.services.values_mut().next() {
             first_service.is_outdated = files.is_outdated;
         }
