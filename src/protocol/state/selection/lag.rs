@@ -27,13 +27,13 @@ use crate::state::selection::loss::LossWatch;
 use crate::state::vote;
 
 /// The minimum interval between two early writes of the master's position to disk. An early write
-/// happens when a node starts to lag.
-const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
+/// happens when a node starts to lag. A power failure of all nodes within this time may admit it.
+const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(5);
 /// The interval at which the master's position is written to disk while it grows normally.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
-/// That interval once the floor has passed the stored position. Any copy may return from a power
-/// failure with older data than it had, and is then compared with the stored position.
-const FLOOR_WRITE_INTERVAL: Duration = Duration::from_secs(60);
+/// That interval while a voter might return with data that only the stored position admits. It may
+/// be absent with an unknown position, or go back to a snapshot that the floor has passed.
+const SHORT_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The last known data position of the most recent master. Empty if no master has reported one, or
 /// if the service that defined the `position` command has been removed.
@@ -345,7 +345,8 @@ impl NodeState {
             stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
         });
         let has_floor_passed = stored.as_ref().is_some_and(|it| known.floor > Some(it.value));
-        let interval = if has_floor_passed { FLOOR_WRITE_INTERVAL } else { WRITE_INTERVAL };
+        let is_at_risk = has_floor_passed || self.is_unknown_voter_barred(now);
+        let interval = if is_at_risk { SHORT_WRITE_INTERVAL } else { WRITE_INTERVAL };
         let since_last_write = now.waited_since(stored_at.unwrap_or(self.started));
         let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= interval;
 
@@ -369,6 +370,19 @@ impl NodeState {
         }
     }
 
+    /// Returns whether a limit applies to an unreachable voter whose position this node does not know.
+    fn is_unknown_voter_barred(&self, now: Moment) -> bool {
+        self.other_voters().filter(|voter| voter.may_lead()).any(|voter| {
+            self.is_absent_with_unknown_data(voter, now) && self.barring(&voter.id, None).is_some()
+        })
+    }
+
+    fn is_absent_with_unknown_data(&self, voter: &Member, now: Moment) -> bool {
+        let has_reported =
+            self.peers.get(&voter.id).is_some_and(|peer| peer.presence.freshness.is_some());
+        voter.id != self.me && !has_reported && self.heard(voter, now).is_none()
+    }
+
     /// Returns whether the copy of the last master's data position on disk is too old.
     ///
     /// Candidates are normally compared with the newer position in memory, but a restart leaves
@@ -381,6 +395,9 @@ impl NodeState {
         for voter in self.members().voters().filter(|voter| voter.may_lead()) {
             let value = if voter.id == self.me {
                 self.freshness()
+            } else if self.is_absent_with_unknown_data(voter, now) {
+                // It has left before the stored position was reached, or little later.
+                Some(stored.value)
             } else {
                 self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness)
             };
@@ -388,12 +405,7 @@ impl NodeState {
             // Two positions of the master are known: the current one in memory, and an older one on
             // disk, which a restart would fall back to. Look for a voter that is too far behind the
             // current one to be elected, but close enough to the older one.
-            //
-            // An unreachable voter with an unknown position might come back with any data, so it
-            // counts as close enough.
-            let is_unknown = value.is_none() && self.heard(voter, now).is_none();
-            let is_admitted_after_restart =
-                is_unknown || !vote::is_barred(stored, limit, &voter.id, value);
+            let is_admitted_after_restart = !vote::is_barred(stored, limit, &voter.id, value);
             let estimate = self.estimated_freshness(voter, now).or(value);
             if is_admitted_after_restart && self.barring(&voter.id, estimate).is_some() {
                 return true;
