@@ -175,7 +175,7 @@ impl<'a> Recipe<'a> {
     /// `reason`. A failure is only noted, because the server is needed in its role.
     fn guard_dump(&mut self, reason: impl FnOnce(&Dataset) -> Option<KeptDump>, note: Note<'_>) {
         // A server that does not answer has no history to compare, and during a copy it is changing.
-        let Ok(own) = read_dataset(&mut self.server) else { return };
+        let Ok(own) = self.own_dataset() else { return };
         if own.info.is_copying || own.info.is_loading {
             return;
         }
@@ -312,7 +312,15 @@ impl<'a> Recipe<'a> {
     }
 
     pub fn position(&mut self) -> Result<PrintedPosition, String> {
-        let own = read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))?;
+        let mut own = self.own_dataset()?;
+        // After a FLUSHALL the key is missing, and the lower position would be reported as a loss.
+        if own.info.is_primary
+            && own.mark == EpochMark::default()
+            && let Some(mark) = read_file(&self.mark_file)?
+            && self.store_mark(&mark).is_ok()
+        {
+            own = self.own_dataset()?;
+        }
 
         if own.info.may_have_restarted
             && let Verdict { obstacle, withholds_position: true, .. } =
@@ -408,6 +416,10 @@ impl<'a> Recipe<'a> {
     fn pause(&mut self, span: Duration) {
         self.server.disconnect();
         clock::pause(span);
+    }
+
+    fn own_dataset(&mut self) -> Result<Dataset, String> {
+        read_dataset(&mut self.server).map_err(|error| self.settings.explain(&error))
     }
 
     fn own_info(&mut self) -> Result<ServerInfo, String> {

@@ -36,7 +36,7 @@ pub(super) const REDIS: CommandSpec = CommandSpec {
     operand: Operand::OneOrTwo("TASK", "FILE"),
     about: "The service file of redis.md runs this command for the Redis or Valkey server\n\
             of this machine. Type only the tasks `health` and `position` yourself, which\n\
-            change nothing. FILE has the settings, and defaults to\n\
+            change no role. FILE has the settings, and defaults to\n\
             /etc/quorate/redis.conf.",
     exits: &[(1, "the task has failed; see the message")],
     examples: "quorate redis health",

@@ -143,6 +143,17 @@ fn a_primary_that_rejects_quorate_passes_its_probes_and_is_not_taken_for_demoted
 }
 
 #[test]
+fn the_position_of_a_primary_does_not_fall_after_a_flushall() {
+    let Some(server) = Server::start() else { return };
+    server.task("promote").printed();
+    server.ask("FLUSHALL");
+
+    let printed = server.task("position").printed();
+    let position: u64 = printed.split(' ').next().unwrap().parse().unwrap();
+    assert_eq!(position >> 44, 7, "{printed}");
+}
+
+#[test]
 fn a_frozen_server_has_no_position() {
     let Some(server) = Server::start() else { return };
     server.process.signal(Signal::STOP);
