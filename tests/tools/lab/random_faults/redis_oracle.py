@@ -43,11 +43,18 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
         confirmed = {it for it in loss.writes if it.host == host and it.at > since}
         return confirmed | {it for it in loss.writes if any(reading.has(it.number) for reading in seen)}
 
+    def was_seen_without(write: Write) -> bool:
+        """Whether the last primary had restarted without that write before it went away."""
+        last = [it for it in readings[old] if it.at < loss.after.at][-1]
+        has_restarted = any(it.ended < last.at for it in history.between(write.at, last.at, RESTARTS, old))
+        return has_restarted and not last.has(write.number)
+
     erased = {host: writes for host in readings if (writes := survivors(host))}
     # While the last primary is away, its disk is unknown. The voters then rely on the position that it has reported.
     is_away = history.between(loss.after.at, loss.after.at, (*POWER, "stop"), old)
     if is_away and len({it.host for it in history.between(*outage, POWER)} - {old}) < 2:
-        erased[old] = {it for it in loss.writes if it.host == old}
+        if unknown := {it for it in loss.writes if it.host == old and not was_seen_without(it)}:
+            erased[old] = unknown
     if not erased:
         return "no server had saved them"
 

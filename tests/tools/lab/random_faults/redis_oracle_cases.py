@@ -32,6 +32,7 @@ def earlier(kind: str, host: str) -> Fault:
 
 
 NO_LINK = earlier("wrong_password", "bravo")
+AWAY = Fault("power_cut", "alpha", END + 9)
 TRANSFER = at_end("transfer", "bravo")
 BOTH_STOPPED = [at_end("stop", "alpha", 5), at_end("stop", "bravo", 4)]
 
@@ -51,6 +52,9 @@ CASES = [
     Case("a small write of 50 s before", True, [NO_LINK, at_end("restart", "alpha")], age=50),
     Case("a small write of 61 s before", False, [NO_LINK, at_end("restart", "alpha")], age=61),
     Case("the same after a power cut", False, [NO_LINK, at_end("power_cut", "alpha", 500)], age=61),
+    Case("the primary is away, and its disk is unknown", False, [NO_LINK, AWAY], age=61, holders=()),
+    Case("it had restarted empty before", True, [NO_LINK, at_end("crash", "alpha"), AWAY], age=61, holders=()),
+    Case("it had restarted with the writes before", False, [NO_LINK, at_end("crash", "alpha"), AWAY], age=61),
     Case("an old write that no server had saved", True, [NO_LINK, at_end("crash", "alpha")], age=300, holders=()),
 ]
 
