@@ -29,10 +29,13 @@ impl KeptDump {
         with_suffix(dump, suffix)
     }
 
+    pub(crate) fn second_name(self, dump: &Path, server: &ServerInfo) -> PathBuf {
+        with_suffix(&self.path(dump), &format!("-{}", server.replication_id))
+    }
+
     /// Gives `dump` its second name. A server that has never saved has no dump.
     pub(crate) fn prepare(self, dump: &Path, server: &ServerInfo) -> io::Result<()> {
-        let name = with_suffix(&self.path(dump), &format!("-{}", server.replication_id));
-        match fs::hard_link(dump, name) {
+        match fs::hard_link(dump, self.second_name(dump, server)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             result => result,
         }

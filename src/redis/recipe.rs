@@ -180,13 +180,18 @@ impl<'a> Recipe<'a> {
             return;
         }
 
+        // A primary forgets where its history has forked when its first replica connects (`syncCommand`
+        // in replication.c), so only the first comparison may find the dump newer.
         let dump = self.settings.config.dump();
+        let was_newer = KeptDump::Newer.second_name(&dump, &own.info).exists();
+        let reason = reason(&own).map(|it| if was_newer { KeptDump::Newer } else { it });
+
         match KeptDump::settle(&dump, &own.info) {
             Ok(None) => {}
             Ok(Some(kept)) => note(&format!("the replaced dump is kept as {}", kept.display())),
             Err(error) => note(&file_error("keep", &dump, &error)),
         }
-        if let Some(reason) = reason(&own)
+        if let Some(reason) = reason
             && let Err(error) = reason.prepare(&dump, &own.info)
         {
             note(&file_error("keep", &dump, &error));
