@@ -287,6 +287,8 @@ impl Assessment<'_> {
                     let detail =
                         if has_data && status.master.as_ref().is_some_and(|it| it.id == *id) {
                             ": it remains master until a handover would lose no data"
+                        } else if has_data {
+                            ": it is master only if no other node can be, or has all its data"
                         } else {
                             ": it is master only if no other node can be"
                         };

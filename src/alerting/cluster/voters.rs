@@ -394,7 +394,9 @@ impl VoterTracker {
         }
 
         let is_silenced = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
-        let mut reason = format!("{} took over", self.roster.node);
+        let is_takeover = replaced.is_some() || now.local.since(self.took_over) < VACANCY_MIN;
+        let event = if is_takeover { "took over" } else { "continues with older data" };
+        let mut reason = format!("{} {event}", self.roster.node);
         if let Some(old) = replaced {
             let remark = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
             reason += &format!(" from {old}{remark}");
@@ -406,7 +408,11 @@ impl VoterTracker {
 
         let incident = record.begin_incident(Subject::Failover, reason.into(), now.wall);
         let (vacant_since, _) = self.roster.vacancy(self.took_over);
-        incident.since = vacant_since.map_or(now.wall, |it| now.wall_at(it));
+        if let Some(vacant_since) = vacant_since
+            && is_takeover
+        {
+            incident.since = now.wall_at(vacant_since);
+        }
         incident.ended = Some(now.wall);
 
         if loss.is_some() {

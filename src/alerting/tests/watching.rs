@@ -1361,6 +1361,11 @@ fn a_failover_with_a_known_loss_is_told_once_whether_or_not_failovers_are_watche
         // The same master later goes back to older data.
         world.watchers[1].loss = Some(KnownLoss(17));
         assert_eq!(world.notices_during(100), ["master down", "master up"]);
+        assert!(
+            world
+                .last_reason()
+                .starts_with("n1 continues with older data; the master is at least 17")
+        );
 
         world.elect(2);
         assert_eq!(world.notices_during(100).is_empty(), !reports_failovers);

@@ -172,7 +172,12 @@ impl MastershipBuilder {
                 self.open(NOT_WATCHED, at, Code::DaemonStopped.name());
             }
             Some(Code::DataLost) => {
-                self.losses.insert(event.term, event.message.clone());
+                // A node that restarts logs the last loss of its master again.
+                let losses = self.losses.entry(event.term).or_insert_with(|| event.message.clone());
+                if !losses.ends_with(&event.message) {
+                    losses.push_str("; later, ");
+                    losses.push_str(&event.message);
+                }
             }
             _ => self.change(event),
         }

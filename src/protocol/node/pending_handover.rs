@@ -378,6 +378,9 @@ impl Node {
                 Ok(successor)
             }
             PlanVerdict::Refuse(why) => {
+                if matches!(why, HandoverRefusal::DataBehind { .. }) {
+                    master.data_refused_at = Some(now);
+                }
                 give_up_plan(master, &mut self.state, now);
                 Err(why)
             }

@@ -225,8 +225,9 @@ impl Follower {
 
         // A node that is unhealthy, on standby, or has recently stepped down is the last resort
         // (R69). It runs for election only after all other nodes have had their turn, and several
-        // such nodes run in the order of their rank.
-        if is_first_attempt && state.is_held_back(now) {
+        // such nodes run in the order of their rank. The others have had their turn if this node has
+        // refused one of them for its older data (R307).
+        if is_first_attempt && state.is_held_back(now) && !state.has_objected() {
             let voters = u32::try_from(state.members().voters().count()).unwrap_or(u32::MAX);
             let staggers = rivals_ahead.saturating_add(voters);
             return CandidacyTurn { penalty: state.dead_after(), staggers };

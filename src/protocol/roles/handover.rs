@@ -129,7 +129,8 @@ impl Plan {
     /// makes it possible, and the peers may not have reported the change yet.
     pub(crate) fn is_young(&self, state: &NodeState, now: Moment) -> bool {
         let until = self.since.after(state.timing().reply_time() * 2);
-        self.asker.is_some() && !now.has_surely_reached(until)
+        let is_requested = self.asker.is_some() || self.reason == StopReason::Standby;
+        is_requested && !now.has_surely_reached(until)
     }
 }
 

@@ -227,8 +227,8 @@ fn a_copy_that_lacks_only_what_followed_the_last_write_has_lost_nothing() {
 
 /// R306
 #[test]
-fn a_master_that_continues_with_older_data_reports_that_once_on_every_node() {
-    for later in [500, 510, 1 << 44] {
+fn a_master_that_continues_with_older_data_reports_that_once_unless_it_soon_recovers() {
+    for (later, expected) in [(500, &[400][..]), (510, &[390]), (1 << 44, &[400]), (910, &[])] {
         let mut cluster = cluster_at([900, 100, 100]);
         let losses = losses_logged_by(&mut cluster, C);
         cluster.set_freshness(A, 500);
@@ -237,7 +237,7 @@ fn a_master_that_continues_with_older_data_reports_that_once_on_every_node() {
 
         cluster.set_freshness(A, later);
         cluster.run_for(LONG);
-        assert_eq!(*losses.lock().unwrap(), [400]);
+        assert_eq!(*losses.lock().unwrap(), expected, "{later}");
     }
 }
 

@@ -126,6 +126,24 @@ fn the_last_known_position_is_used_if_the_position_command_hangs_or_fails() {
     }
 }
 
+/// R307
+#[test]
+fn a_newer_copy_on_standby_wins_without_delay_and_an_unhealthy_one_does_not_win() {
+    for (standby, successor) in [(1 << C, C), (0, B)] {
+        let mut cluster = busy(Customs { standby, ..Customs::PLAIN });
+        cluster.accept_loss();
+        cluster.replica(C).is_unhealthy = standby == 0;
+        cluster.replica(B).is_stalled = true;
+        cluster.run_for(SECOND * 6);
+
+        let lost_at = cluster.now();
+        cluster.crash(A);
+        cluster.await_that("there is a successor", |it| it.acting().is_some_and(|it| it != A));
+        assert_eq!(cluster.acting(), Some(successor));
+        assert!(cluster.now() < lost_at + Timing::LAN.dead_after() * 2);
+    }
+}
+
 /// Promises: P9
 /// R97
 #[test]

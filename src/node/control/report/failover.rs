@@ -48,6 +48,9 @@ fn rank_report(status: &Status, index: usize, ranked_member: &RankedMember) -> R
     let rank = if may_lead { u32::try_from(index + 1).ok() } else { None };
 
     let reason = match ranked_member.ineligibility {
+        Some(Ineligibility::Standby) if ranked_member.freshness.is_some() => {
+            "on standby: only if no other node can, or has all its data".to_owned()
+        }
         Some(ineligibility) => ineligibility_text(ineligibility).to_owned(),
         None if !can_elect => {
             let heard = names::count(status.quorum_have, "voter");

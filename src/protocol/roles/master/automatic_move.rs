@@ -11,6 +11,8 @@
 //!
 //! A failback also needs automatic failover, and has a delay of its own (`failback::pending`).
 
+use core::time::Duration;
+
 use super::Master;
 use crate::data::effects::StopReason;
 use crate::data::fitness::{Fitness, Unfitness};
@@ -20,6 +22,10 @@ use crate::roles::handover::Plan;
 use crate::state::node_state::NodeState;
 use crate::state::selection::failback;
 use crate::state::selection::placement::{self, Placement, Prospect};
+
+/// How long a master on standby waits after a successor was refused for its data. Only new samples
+/// show whether a copy keeps up, and other moves wait while they are taken (R308).
+const STANDBY_RETRY: Duration = Duration::from_secs(10);
 
 impl Master {
     /// Handles a change in this master's ability to run the services. Most changes can wait for the
@@ -113,7 +119,8 @@ impl Master {
     ///   of all other nodes reject writes too, there is no successor. The master then carries on,
     ///   which it can do because heartbeats need no disk (R4).
     fn reason_to_yield(&self, state: &NodeState, now: Moment) -> Option<StopReason> {
-        let reason = if state.is_on_standby() && state.backoff_left(now).is_zero() {
+        let may_retry = self.data_refused_at.is_none_or(|at| now.waited_since(at) >= STANDBY_RETRY);
+        let reason = if state.is_on_standby() && state.backoff_left(now).is_zero() && may_retry {
             StopReason::Standby
         } else if !state.is_storage_writable() && state.moves_by_itself() {
             StopReason::StorageFailed
@@ -124,7 +131,7 @@ impl Master {
         if !now.has_surely_reached(self.shortest_term_end(state)) {
             return None;
         }
-        let has_successor = self.handover_check(state, now).for_reason(&reason).best().is_some();
+        let has_successor = self.handover_check(state, now).best().is_some();
         has_successor.then_some(reason)
     }
 

@@ -104,6 +104,8 @@ pub(crate) struct Master {
     /// Whether an operator has forced the handover that ends this term (R224). `PlannedStop` has
     /// the same flag, but `release` runs after `finish` has taken `planned_stop`.
     is_forced: bool,
+    /// When a planned handover was last refused because of the successor's data.
+    pub(crate) data_refused_at: Option<Moment>,
     /// Whether an operator has named a new master while this node is a caretaker, which holds the
     /// lease but runs no services.
     pub(crate) is_asked_to_release: bool,
@@ -134,6 +136,7 @@ impl Master {
             plan: None,
             planned_stop: None,
             is_forced: false,
+            data_refused_at: None,
             is_asked_to_release: false,
             data_check: DataCheck::default(),
         };

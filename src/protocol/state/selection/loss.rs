@@ -9,7 +9,7 @@
 use core::time::Duration;
 
 use crate::data::effects::Event;
-use crate::data::outlook::KnownLoss;
+use crate::data::outlook::{GROWTH_MAX, KnownLoss};
 use crate::data::types::{Moment, Term};
 use crate::state::node_state::NodeState;
 
@@ -61,11 +61,13 @@ impl NodeState {
         let fit_since = self.last_master.losses.fit_with_older_data_since.take();
         let known = self.last_master.known.as_mut().filter(|known| known.master == self.me)?;
         let lost = known.last_write.filter(|write| *write > known.value)?;
-        let own = self.fitness.freshness.filter(|own| *own != lost)?;
+        let own = self.fitness.freshness?;
 
-        let has_written = own > known.value;
-        if !has_written {
-            if !self.fitness.is_fit() {
+        // A position that soon recovers may have been misread, or the data was still loading. A new
+        // epoch, however, builds on the older data.
+        let has_new_epoch = own > lost.saturating_add(GROWTH_MAX);
+        if !has_new_epoch {
+            if own >= lost || !self.fitness.is_fit() {
                 return None;
             }
             let fit_since = fit_since.unwrap_or(now);

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use super::random::Draw;
 use crate::effects::{Fitness, Input};
+use crate::fitness::Unfitness;
 use crate::outlook::MasterPosition;
 use crate::tests::sim::configs;
 use crate::tests::sim::world::{Due, World};
@@ -45,6 +46,7 @@ pub(crate) struct Replica {
     pub(crate) sample_time: Duration,
     /// Whether the `position` command fails.
     pub(crate) is_failing: bool,
+    pub(crate) is_unhealthy: bool,
     /// The last master's data position, as the daemon has stored it for its next start. The `u32`
     /// counts how often the stored value has changed.
     pub(crate) stored: (Option<MasterPosition>, u32),
@@ -193,7 +195,8 @@ impl World {
                 let floor = value
                     .zip(database.floor_distance)
                     .map(|(value, distance)| value.saturating_sub(distance));
-                let fitness = Fitness { freshness: value, floor, ..Fitness::default() };
+                let unfitness = database.replicas[node].is_unhealthy.then_some(Unfitness::Broken);
+                let fitness = Fitness { unfitness, freshness: value, floor, ..Fitness::default() };
                 self.feed(node, Input::Condition(fitness));
                 self.feed(node, Input::Sampled { began });
             }

@@ -9,6 +9,7 @@ use core::time::Duration;
 
 use super::SAMPLE_WAIT;
 use crate::data::effects::{ComparedPosition, Event};
+use crate::data::fitness::Unfitness;
 use crate::data::membership::Member;
 use crate::data::message::{VoteRefusal, VoteRequest};
 use crate::data::outlook::SampleState;
@@ -50,16 +51,22 @@ impl NodeState {
     }
 
     /// Returns whether this node refuses candidates with older data although `max_lag` is not set
-    /// (R307). It does so only if it could be elected instead.
+    /// (R307). It does so only if it could be elected instead, and is not known to be unfit.
     ///
-    /// The objection ends in time for a last-resort candidate to have had its turn. Otherwise
-    /// positions that keep rising without a master would make each voter refuse the others for ever.
+    /// The objection ends after a while. Otherwise positions that keep rising without a master would
+    /// make each voter refuse the others for ever.
     pub(crate) fn objects_to_older_data(&self, now: Moment) -> bool {
         let has_ended = self.sampler.first_objection.is_some_and(|first| {
             now.waited_since(first) >= self.dead_after() * 3 && self.keeps(Rule::ObjectionEnds)
         });
-        let could_lead = self.is_able() && self.may_stand_unasked();
+        let may_be_fit = matches!(self.fitness.unfitness, None | Some(Unfitness::Starting));
+        let could_lead = self.is_able() && self.may_stand_unasked() && may_be_fit;
         self.prefers_newest_copy() && self.sampler.has_command && could_lead && !has_ended
+    }
+
+    /// Returns whether this node has refused a candidate with older data since there was a master.
+    pub(crate) fn has_objected(&self) -> bool {
+        self.sampler.first_objection.is_some()
     }
 
     pub(crate) fn note_verdict(&mut self, verdict: &Result<(), VoteRefusal>, now: Moment) {
