@@ -299,6 +299,27 @@ fn a_replica_that_falls_behind_twice_in_a_minute_is_barred_after_a_restart_of_al
 /// Promises: P8
 /// R98
 #[test]
+fn a_replica_that_catches_up_unseen_and_falls_behind_again_is_barred_after_a_restart_of_all() {
+    let mut cluster = with_stale_replica(LIMITED);
+    cluster.crash(B);
+    for is_stalled in [false, true] {
+        cluster.replica(B).is_stalled = is_stalled;
+        cluster.run_for(SECOND * 15);
+    }
+
+    for node in [A, C] {
+        cluster.crash(node);
+    }
+    for node in [B, C] {
+        cluster.restart(node);
+    }
+    cluster.run_for(SECOND * 10);
+    assert_eq!(cluster.acting(), None);
+}
+
+/// Promises: P8
+/// R98
+#[test]
 fn the_position_of_a_busy_master_is_rarely_written_to_disk() {
     let mut cluster = busy(LIMITED);
     cluster.run_for(SECOND * 10);

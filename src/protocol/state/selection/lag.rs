@@ -32,7 +32,7 @@ const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(5);
 /// The interval at which the master's position is written to disk while it grows normally.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
 /// That interval while a voter might return with data that only the stored position admits. It may
-/// be absent with an unknown position, or go back to a snapshot that the floor has passed.
+/// be absent, or go back to a snapshot that the floor has passed.
 const SHORT_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The last known data position of the most recent master. Empty if no master has reported one, or
@@ -345,7 +345,7 @@ impl NodeState {
             stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
         });
         let has_floor_passed = stored.as_ref().is_some_and(|it| known.floor > Some(it.value));
-        let is_at_risk = has_floor_passed || self.is_unknown_voter_barred(now);
+        let is_at_risk = has_floor_passed || self.is_absent_voter_barred_at(None, now);
         let interval = if is_at_risk { SHORT_WRITE_INTERVAL } else { WRITE_INTERVAL };
         let since_last_write = now.waited_since(stored_at.unwrap_or(self.started));
         let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= interval;
@@ -370,17 +370,12 @@ impl NodeState {
         }
     }
 
-    /// Returns whether a limit applies to an unreachable voter whose position this node does not know.
-    fn is_unknown_voter_barred(&self, now: Moment) -> bool {
-        self.other_voters().filter(|voter| voter.may_lead()).any(|voter| {
-            self.is_absent_with_unknown_data(voter, now) && self.barring(&voter.id, None).is_some()
-        })
-    }
-
-    fn is_absent_with_unknown_data(&self, voter: &Member, now: Moment) -> bool {
-        let has_reported =
-            self.peers.get(&voter.id).is_some_and(|peer| peer.presence.freshness.is_some());
-        voter.id != self.me && !has_reported && self.heard(voter, now).is_none()
+    /// Returns whether a voter that may lead is unreachable, and would be barred with the data
+    /// position `value`. Its last report is only a lower bound, so it may return with any data.
+    fn is_absent_voter_barred_at(&self, value: Option<u64>, now: Moment) -> bool {
+        self.other_voters()
+            .filter(|voter| voter.may_lead() && self.heard(voter, now).is_none())
+            .any(|voter| self.barring(&voter.id, value).is_some())
     }
 
     /// Returns whether the copy of the last master's data position on disk is too old.
@@ -395,9 +390,6 @@ impl NodeState {
         for voter in self.members().voters().filter(|voter| voter.may_lead()) {
             let value = if voter.id == self.me {
                 self.freshness()
-            } else if self.is_absent_with_unknown_data(voter, now) {
-                // It has left before the stored position was reached, or little later.
-                Some(stored.value)
             } else {
                 self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness)
             };
@@ -412,6 +404,6 @@ impl NodeState {
             }
         }
 
-        false
+        self.is_absent_voter_barred_at(Some(stored.value), now)
     }
 }
