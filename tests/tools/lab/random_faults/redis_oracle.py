@@ -52,9 +52,9 @@ def allowance(loss: Loss, history: History, readings: Mapping[str, list[Reading]
     erased = {host: writes for host in readings if (writes := survivors(host))}
     # While the last primary is away, its disk is unknown. The voters then rely on the position that it has reported.
     is_away = history.between(loss.after.at, loss.after.at, (*POWER, "stop"), old)
-    if is_away and len({it.host for it in history.between(*outage, POWER)} - {old}) < 2:
-        if unknown := {it for it in loss.writes if it.host == old and not was_seen_without(it)}:
-            erased[old] = unknown
+    unknown = {it for it in loss.writes if it.host == old and not was_seen_without(it)}
+    if is_away and unknown and len({it.host for it in history.between(*outage, POWER)} - {old}) < 2:
+        erased[old] = unknown
     if not erased:
         return "no server had saved them"
 
