@@ -9,6 +9,8 @@ use super::kept_dump::KeptDump;
 
 /// The number of low bits of a position that hold the replication offset.
 const OFFSET_BITS: u32 = 44;
+/// The least position of a server that has ever been promoted.
+pub(super) const FIRST_EPOCH: u64 = 1 << OFFSET_BITS;
 const HALF_EPOCH: u64 = 1 << (OFFSET_BITS - 1);
 /// Stands for the offset that the last primary has forgotten. It is above those of its replicas, and
 /// more than any `max_lag` below every copy of the next epoch.
@@ -85,10 +87,15 @@ impl Dataset {
         since_boot: Duration,
         last_write: Option<u64>,
     ) -> bool {
-        let has_saved_all =
-            self.mark.node == node && last_write.is_some_and(|write| self.progress() >= write);
+        let may_lack_writes = match last_write {
+            Some(write) if self.progress() < write => !self.has_whole_epoch(node),
+            // Before the first promotion, the operator chooses the copy by choosing the master.
+            _ if self.mark.epoch == 0 => false,
+            Some(_) => self.was_replica(node),
+            None => !self.has_whole_epoch(node),
+        };
         let uptime = u64::try_from(self.info.uptime_s).map_or(since_boot, Duration::from_secs);
-        !self.has_whole_epoch(node) && !has_saved_all && uptime.min(since_boot) < LATE_START_MAX
+        may_lack_writes && uptime.min(since_boot) < LATE_START_MAX
     }
 
     /// Returns why the dump of `node` is kept if the copy of `master` replaces it. `None` means that

@@ -13,7 +13,7 @@ use quorate_system::{atomic_file, clock};
 use quorate_wire::environment;
 
 use super::client::{RedisClient, RedisError};
-use super::dataset::{Dataset, EpochMark, ServerInfo};
+use super::dataset::{Dataset, EpochMark, FIRST_EPOCH, ServerInfo};
 use super::floor::SeenWrites;
 use super::kept_dump::KeptDump;
 use super::promotion::{self, Verdict};
@@ -86,7 +86,8 @@ impl<'a> Recipe<'a> {
         }
 
         self.server.patience = BUSY_TIMEOUT;
-        let mark = self.own_mark()?.next(term, &self.node).to_string();
+        let previous = self.own_mark()?;
+        let mark = previous.next(term, &self.node).to_string();
         self.server
             .ask(&["REPLICAOF", "NO", "ONE"])
             .map_err(|error| self.settings.explain(&error))?;
@@ -101,7 +102,21 @@ impl<'a> Recipe<'a> {
             note(&format!("make sure that {config} has `repl-backlog-ttl 0`: {why}"));
         }
         self.guard_dump(|_| None, note);
+
+        let file = self.promoted_once_file();
+        if previous == EpochMark::default()
+            && self.settings.config.dump().exists()
+            && let Err(error) = atomic_file::replace(&file, b"", 0o644)
+        {
+            note(&file_error("write", &file, &error));
+        }
         Ok(())
+    }
+
+    /// This file shows that a dump without an epoch is not the data of a new installation, but older
+    /// than the server's first promotion.
+    fn promoted_once_file(&self) -> PathBuf {
+        self.settings.config.dump().with_file_name("quorate-promoted")
     }
 
     /// Succeeds even if the server is down or hangs: it loses the address, and `follow` makes it a
@@ -408,7 +423,10 @@ impl<'a> Recipe<'a> {
         }
         let since_boot = Duration::from_nanos(clock::now().boot_ns);
         // Without that record, the server waits for the others. `audit` reports the error.
-        let last_write = self.update_writes(|writes| writes.before_restart).unwrap_or_default();
+        let mut last_write = self.update_writes(|writes| writes.before_restart).unwrap_or_default();
+        if own.mark == EpochMark::default() && self.promoted_once_file().exists() {
+            last_write = Some(FIRST_EPOCH);
+        }
         Ok(promotion::decide(own, &self.node, since_boot, last_write, &others))
     }
 

@@ -117,7 +117,7 @@ fn a_copy_is_promoted_only_if_no_other_may_be_newer() {
         // Another server does not answer.
         ("alpha", "empty, silent", "empty, no position"),
         ("alpha", "just-started 50, silent", "waits"),
-        ("alpha", "just-started 50 none, silent", "waits"),
+        ("alpha", "just-started 50 none, silent", "promoted"),
         ("alpha", "snapshot 50, silent", "promoted"),
         ("alpha", "demoted 50, silent", "promoted"),
         ("alpha", "aof 0, silent", "promoted, no position"),
@@ -173,6 +173,9 @@ fn only_a_last_primary_whose_snapshot_has_its_last_write_does_not_wait() {
     assert!(waits("alpha", Some(saved + 1)));
     assert!(waits("alpha", None));
     assert!(waits("bravo", Some(saved)));
+
+    let before_first_promotion = copy("just-started", 0, "");
+    assert!(before_first_promotion.awaits_silent_servers("alpha", Duration::ZERO, Some(saved)));
 }
 
 #[test]

@@ -154,6 +154,25 @@ fn the_position_of_a_primary_does_not_fall_after_a_flushall() {
 }
 
 #[test]
+fn a_dump_from_before_the_first_promotion_waits_for_a_silent_server() {
+    let Some(mut server) = Server::start() else { return };
+    for command in ["REPLICAOF NO ONE", "SET old 1", "SAVE", "REPLICAOF 127.0.0.1 1"] {
+        server.ask(command);
+    }
+    server.write_settings("servers='127.0.0.1 192.0.2.2'");
+    server.task("promote").printed();
+
+    // A reboot leaves only the server's directory.
+    server.ask("SHUTDOWN NOSAVE");
+    must(&server.namespaces.prefix, "rm /run/quorate-redis.6379 /run/quorate-redis.6379.writes");
+    let config = server.bench.file("server.conf");
+    let log = File::create(server.bench.file("log")).unwrap();
+    server.process =
+        Running::start(&server.bench.prefix, ["redis-server", config.to_str().unwrap()], log);
+    eventually("it waits", || server.task("health").stderr.contains("may have saved more"));
+}
+
+#[test]
 fn a_frozen_server_has_no_position() {
     let Some(server) = Server::start() else { return };
     server.process.signal(Signal::STOP);
