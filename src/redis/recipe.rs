@@ -116,7 +116,7 @@ impl<'a> Recipe<'a> {
     /// This file shows that a dump without an epoch is not the data of a new installation, but older
     /// than the server's first promotion.
     fn promoted_once_file(&self) -> PathBuf {
-        self.settings.config.dump().with_file_name("quorate-promoted")
+        self.settings.config.dump().with_file_name("quorate.promoted")
     }
 
     /// Succeeds even if the server is down or hangs: it loses the address, and `follow` makes it a

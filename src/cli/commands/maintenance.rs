@@ -16,7 +16,9 @@ pub(super) const STANDBY: CommandSpec = CommandSpec {
     operand: Operand::One("NODE"),
     flags: &[FOR, DRY_RUN, WAIT, JSON],
     about: "A node on standby hands mastership over, and becomes master only if no other\n\
-            node can. The node keeps its vote. `quorate status` shows who set the standby,\n\
+            node can. With a `position`, the handover waits until it loses no data, and a\n\
+            failover still elects the node if it has the newest data.\n\
+            The node keeps its vote. `quorate status` shows who set the standby,\n\
             and for how long. The standby ends with `quorate online`, or after the time\n\
             that you give with --for.",
     exits: CHANGING,

@@ -279,42 +279,26 @@ fn a_restarted_replica_learns_the_position_of_the_lost_master_from_the_witness()
 /// Promises: P8
 /// R98
 #[test]
-fn a_replica_that_falls_behind_twice_in_a_minute_is_barred_after_a_restart_of_all() {
-    let mut cluster = with_stale_replica(LIMITED);
-    for is_stalled in [false, true] {
-        cluster.replica(B).is_stalled = is_stalled;
-        cluster.run_for(SECOND * 15);
-    }
+fn a_replica_that_has_caught_up_and_fallen_behind_again_is_barred_after_a_restart_of_all() {
+    for is_seen in [true, false] {
+        let mut cluster = with_stale_replica(LIMITED);
+        if !is_seen {
+            cluster.crash(B);
+        }
+        for is_stalled in [false, true] {
+            cluster.replica(B).is_stalled = is_stalled;
+            cluster.run_for(SECOND * 15);
+        }
 
-    for node in [A, B, C] {
-        cluster.crash(node);
+        for node in [A, B, C] {
+            cluster.crash(node);
+        }
+        for node in [B, C] {
+            cluster.restart(node);
+        }
+        cluster.run_for(SECOND * 10);
+        assert_eq!(cluster.acting(), None, "seen: {is_seen}");
     }
-    for node in [B, C] {
-        cluster.restart(node);
-    }
-    cluster.run_for(SECOND * 10);
-    assert_eq!(cluster.acting(), None);
-}
-
-/// Promises: P8
-/// R98
-#[test]
-fn a_replica_that_catches_up_unseen_and_falls_behind_again_is_barred_after_a_restart_of_all() {
-    let mut cluster = with_stale_replica(LIMITED);
-    cluster.crash(B);
-    for is_stalled in [false, true] {
-        cluster.replica(B).is_stalled = is_stalled;
-        cluster.run_for(SECOND * 15);
-    }
-
-    for node in [A, C] {
-        cluster.crash(node);
-    }
-    for node in [B, C] {
-        cluster.restart(node);
-    }
-    cluster.run_for(SECOND * 10);
-    assert_eq!(cluster.acting(), None);
 }
 
 /// Promises: P8
