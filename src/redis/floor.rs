@@ -23,6 +23,7 @@ const PING_BYTES: u64 = 14;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct SeenWrite {
+    /// The least position of a copy that has the write.
     position: u64,
     /// In seconds since the boot.
     at: u64,
@@ -71,6 +72,8 @@ impl SeenWrites {
             Some(0 | PING_BYTES) => {}
             Some(_) => {
                 self.young.retain(|write| write.at != now);
+                // A ping may have followed the write. A replica that lacks the write itself is further behind.
+                let position = position.saturating_sub(PING_BYTES);
                 self.young.push_back(SeenWrite { position, at: now });
             }
             // At the first look, and after the position has fallen, the age of the data is unknown.

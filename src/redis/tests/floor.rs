@@ -10,7 +10,15 @@ fn the_floor_rises_to_a_write_when_that_is_45_seconds_old() {
     let mut writes = SeenWrites::default();
     let looks = [(0, 0), (10, 31), (20, 62), (54, 62), (55, 62), (64, 62), (65, 62)];
     let floors = looks.map(|(now, written)| writes.observe(START + written, now) - START);
-    assert_eq!(floors, [0, 0, 0, 0, 31, 31, 62]);
+    assert_eq!(floors, [0, 0, 0, 0, 17, 17, 48]);
+}
+
+#[test]
+fn a_ping_just_after_a_write_does_not_count_as_a_part_of_it() {
+    let mut writes = SeenWrites::default();
+    writes.observe(START, 0);
+    writes.observe(START + 27 + 14, 1);
+    assert_eq!(writes.observe(START + 27 + 14, 46), START + 27);
 }
 
 #[test]
@@ -37,7 +45,7 @@ fn after_a_restart_from_a_snapshot_the_floor_falls_and_the_last_write_is_remembe
 
     assert_eq!(writes.observe(START + 100, 2), START + 100);
     assert_eq!(writes.observe(START + 100, 100), START + 100);
-    assert_eq!(writes.before_restart, Some(START + 500));
+    assert_eq!(writes.before_restart, Some(START + 486));
 }
 
 #[test]
@@ -47,5 +55,5 @@ fn a_new_probe_continues_with_the_writes_that_the_last_one_has_seen() {
 
     let floors =
         [(500, 0), (531, 1), (531, 45), (531, 46)].map(|(at, now)| floor(at, now).unwrap());
-    assert_eq!(floors, [500, 500, 500, 531]);
+    assert_eq!(floors, [500, 500, 500, 517]);
 }
