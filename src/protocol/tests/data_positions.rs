@@ -6,7 +6,8 @@ use std::env;
 use std::sync::{Arc, Mutex};
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::effects::{ClientReply, ClientRequest, ComparedPosition, Event};
+use crate::effects::{ClientReply, ClientRequest, ComparedPosition, Event, Fitness};
+use crate::fitness::Unfitness;
 use crate::membership::{Failback, MemberRole, Policy};
 use crate::message::HandoverRefusal;
 use crate::status::{FailoverBlocker, LagLimit};
@@ -124,6 +125,29 @@ fn the_last_known_position_is_used_if_the_position_command_hangs_or_fails() {
         let own = ComparedPosition { node: configs::name(C), value: last, is_current: false };
         assert_eq!(compared.lock().unwrap().last(), Some(&own));
     }
+}
+
+/// R306
+#[test]
+fn a_failed_sample_of_a_former_master_does_not_turn_its_own_traffic_into_a_write() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.run_for(SECOND);
+    let running = cluster.world.machines[A].node.as_mut().unwrap();
+    Arc::make_mut(running).set_position_command(true);
+    let own = Fitness { freshness: Some(900), last_write: Some(850), ..Fitness::default() };
+    cluster.report_fitness(A, own.clone());
+    cluster.run_for(SECOND);
+
+    for node in [A, B] {
+        cluster.isolate(node);
+    }
+    cluster.report_fitness(A, Fitness { freshness: Some(914), ..own });
+    cluster.await_no_master();
+    cluster.report_fitness(A, Fitness::unfit(Unfitness::Broken));
+    cluster.set_freshness(B, 850);
+    cluster.heal();
+    cluster.await_master(B);
+    assert_eq!(cluster.status(B).loss, None);
 }
 
 /// R307

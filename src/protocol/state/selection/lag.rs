@@ -298,7 +298,8 @@ impl NodeState {
         {
             // This node was the last master, and has stopped. A measurement taken after the stop
             // may include its final writes, so raise the recorded position if necessary.
-            let written = self.fitness.last_write.or(own).unwrap_or(0).max(known.written());
+            let sampled_write = self.fitness.last_write.or(self.fitness.freshness);
+            let written = known.written().max(sampled_write.unwrap_or(0));
             known.value = known.value.max(own.unwrap_or(0));
             known.floor = known.floor.max(self.fitness.floor);
             known.last_write = (written != known.value).then_some(written);
