@@ -79,8 +79,7 @@ impl Assessment<'_> {
 
         let message = "may still be running its services";
         let confirm = self.confirmation(id);
-        let is_alive = id == self.status.node || self.peers().any(|it| it.id == id && it.heard);
-        if !is_alive {
+        if !self.is_reachable(id) {
             let advice = format!("bring it back; or switch it off, then {confirm}");
             return Finding::outage(Code::NotUndone, message, advice);
         }
@@ -89,6 +88,10 @@ impl Assessment<'_> {
             format!("its log shows why its cleanup fails; or clean up by hand, then {confirm}");
         let cause = self.find_on(id, &[Code::CleanupFailed]);
         Finding::outage(Code::NotUndone, message, advice).because(cause)
+    }
+
+    fn is_reachable(&self, id: &str) -> bool {
+        id == self.status.node || self.peers().any(|it| it.id == id && it.heard)
     }
 
     /// If the newly elected node is waiting for the former master `id` to clean up, returns a
@@ -101,11 +104,15 @@ impl Assessment<'_> {
 
         let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
         let message = format!("has not cleaned up, so {winner} waits and starts nothing");
-        let advice = format!(
-            "if that lasts, check that the service runner and the hooks of {id} run, and read its \
-             log; or clean up by hand, then {}",
-            self.confirmation(id)
-        );
+        let repair = if self.is_reachable(id) {
+            format!(
+                "if that lasts, check that the service runner and the hooks of {id} run, and read \
+                 its log"
+            )
+        } else {
+            format!("start quorate on {id}, or reboot {id}")
+        };
+        let advice = format!("{repair}; or clean up by hand, then {}", self.confirmation(id));
         Some(Finding::outage(code, message, advice).with_title(format!("{id} has not cleaned up")))
     }
 

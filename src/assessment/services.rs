@@ -116,9 +116,7 @@ impl Assessment<'_> {
             | ServiceProblem::Mistake
             | ServiceProblem::Outdated
             | ServiceProblem::Removed => return None,
-            ServiceProblem::Missing => {
-                subject.missing_file(why).because(self.find_of(name, id, &[Code::EmptyArgument]))
-            }
+            ServiceProblem::Missing => subject.missing_file(why),
             ServiceProblem::OlderRelease => subject.not_ready("release", why, "see upgrade.md"),
             ServiceProblem::FailedStop => {
                 let advice = format!(
@@ -520,7 +518,7 @@ pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
 /// Returns whether `finding` warns of something that keeps no service from running: short runs
 /// (R300), or a slip in a command line (R302).
 fn is_mere_warning(finding: &Finding) -> bool {
-    let codes = [Code::ServiceKeepsExiting, Code::EmptyArgument, Code::AddressMissing];
+    let codes = [Code::ServiceKeepsExiting, Code::AddressMissing];
     codes.into_iter().any(|code| finding.is(code))
 }
 

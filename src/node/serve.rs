@@ -6,6 +6,8 @@
 
 mod startup;
 mod shutdown;
+mod empty_argument;
+mod machine;
 
 use std::ops::ControlFlow::Continue;
 use std::sync::Arc;
@@ -46,6 +48,7 @@ use crate::sd_notify::ServiceManager;
 use crate::services::Services;
 use crate::services::child::check_place_of_program;
 use crate::setup::serve_flags::ServeFlags;
+use crate::setup::state_origin::has_state;
 use crate::setup::{first_start, identity, load_state};
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::workload::crashed_master::CrashedMaster;
@@ -113,6 +116,10 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     // The later checks would describe the state directory of another user only as inaccessible.
     StateDir::check_owner_if_there(&paths.state_dir.path)?;
     let program = main_program(options)?;
+    // Every node of a founding is a voter. The role of a node with a token is known only later.
+    if !has_state(paths)? && flags.token().is_none() {
+        empty_argument::refuse(options)?;
+    }
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
 
@@ -137,6 +144,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     identity::settle_keys(&directory, &settings.id)?;
     let keys = identity::load_keys(&directory)?;
     let mut store = load_state::load_state(directory, &settings, keys.pin())?;
+    empty_argument::refuse_on_voter(options, &settings.id, &store.last().accepted)?;
     first_start::log_differences(flags, &settings, &store.last().committed);
 
     // Terminate any processes that a previous run of the daemon has left behind. `crashed` is

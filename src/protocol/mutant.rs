@@ -309,6 +309,9 @@ rules! {
     /// Without this rule, an election winner acts although a reachable former master has not
     /// cleaned up (R220).
     HeardHolderAwaited,
+    /// Without this rule, an election winner acts as soon as a former master whose stop has failed
+    /// becomes unreachable (R309).
+    FailedHolderAwaited,
     /// Without this rule, an election winner waits forever for a former master whose stop has
     /// failed (R221).
     FailedHolderLeads,

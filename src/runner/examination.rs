@@ -315,10 +315,6 @@ pub(super) fn examine(
         }
     }
 
-    for (program, warning) in unkillable_programs(service) {
-        found.push((program.to_owned(), TrialResult::Warning(warning)));
-    }
-
     // Several steps may use the same program, so report each distinct result only once.
     for program in programs_of(service) {
         for result in examine_program(&program) {
@@ -328,15 +324,6 @@ pub(super) fn examine(
         }
     }
     found
-}
-
-/// Returns each program under `run` that this process may be unable to kill, with a warning. A
-/// step's `user` does not matter, because its supervisor keeps the runner's privileges.
-pub(super) fn unkillable_programs(service: &Service) -> impl Iterator<Item = (&str, String)> {
-    service.run.iter().filter_map(|step| {
-        let Step::Command { command, .. } = step else { return None };
-        Some((command[0].as_str(), kill::warning_about(Path::new(&command[0]))?))
-    })
 }
 
 /// Checks a program and its user, and then the directory, variables and log of a `command` step.
@@ -401,6 +388,11 @@ impl<'a> Program<'a> {
                 return Err(format!("only root can run {name} as another user"));
             }
             owners = program::owners_for(account.uid);
+        }
+
+        // The step's `user` does not matter, because its supervisor keeps the runner's privileges.
+        if self.setup.is_some() {
+            kill::check_killable(self.path)?;
         }
 
         let is_from_command_line = self.setup.is_some_and(|setup| setup.is_from_command_line);

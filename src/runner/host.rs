@@ -18,7 +18,6 @@ use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::addresses::Addresses;
-use crate::examination::unkillable_programs;
 use crate::probes::{self, ProbeHost, ProbeThread, RunningChecks};
 use crate::step::prestart::Prestart;
 use crate::step::{RunnerInfo, StepHost, StepRun};
@@ -97,10 +96,6 @@ impl Host {
             hosted.health.clear();
             return;
         };
-
-        for (_, warning) in unkillable_programs(new) {
-            log::warn!("service {name}: {warning}");
-        }
 
         // Restart the `health` probes if they have changed. If the `check` probes have changed,
         // only stop them, because the state machine decides when they start.

@@ -6,17 +6,20 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use quorate_protocol::text::program_name;
+use quorate_settings::delegation::Delegation;
 use quorate_settings::main_service::MainDefinition;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::kill;
 use quorate_system::trusted_path::Owners;
 use quorate_wire::environment::{self, DAEMON_ONLY};
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
-use crate::program;
+use crate::program::{self, DIRECTORY};
 
 /// The service `main`, with what its program inherits from the daemon.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,7 +32,8 @@ pub struct MainProgram {
 impl MainProgram {
     /// Finds the program of `definition`, and takes the variables of this process.
     pub fn find(definition: &MainDefinition) -> Result<Self, Failure> {
-        let path = std::path::absolute(search(&definition.command[0])?)?;
+        check_stoppable(&definition.command)?;
+        let path = absolute(&search(&definition.command[0])?)?;
         let exit = if path.exists() { Exit::Permission } else { Exit::NoInput };
         let path = path.into_os_string().into_string().map_err(|path| {
             Failure::new(Exit::Config, format!("{} is not valid UTF-8: rename it", path.display()))
@@ -38,9 +42,11 @@ impl MainProgram {
 
         let mut definition = definition.clone();
         definition.command[0] = path;
-        let is_inherited = |name: &OsStr| DAEMON_ONLY.iter().all(|own| name != *own);
-        let variables = std::env::vars_os().filter(|(name, _)| is_inherited(name)).collect();
-        Ok(Self { definition, variables })
+        let is_inherited =
+            |name: &OsStr| name != DIRECTORY && DAEMON_ONLY.iter().all(|own| name != *own);
+        let inherited = std::env::vars_os().filter(|(name, _)| is_inherited(name));
+        let directory = working_directory().map(|path| (DIRECTORY.into(), path.into()));
+        Ok(Self { definition, variables: inherited.chain(directory).collect() })
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -52,6 +58,37 @@ impl MainProgram {
         serde_json::from_reader(io::stdin().lock())
             .map_err(|error| format!("the daemon has not sent its program: {error}"))
     }
+}
+
+/// Fails if quorate could not end the work of `command`, which comes from a command line (R310, R311).
+pub fn check_stoppable(command: &[String]) -> Result<(), Failure> {
+    // The step in the advice needs an absolute path. The caller reports a missing program.
+    let mut words = command.to_vec();
+    if let Ok(path) = search(&words[0]).and_then(|path| Ok(absolute(&path)?)) {
+        words[0] = path.display().to_string();
+    }
+
+    let dir = working_directory().unwrap_or_else(|| "/".into());
+    if let Some(it) = Delegation::of(&words, &dir.display().to_string()) {
+        let message =
+            format!("{}\n  run the daemon without a program, and {}", it.problem(), it.advice());
+        return Err(Failure::new(Exit::Config, message));
+    }
+    kill::check_killable(&words[0]).map_err(|why| Failure::new(Exit::Config, why))
+}
+
+/// Returns the name of the working directory, with the links through which the shell has entered it
+/// ("PWD" in POSIX). Returns `None` if this process cannot enter the directory by a name.
+fn working_directory() -> Option<PathBuf> {
+    let identity = |path: &Path| path.join(".").metadata().ok().map(|it| (it.dev(), it.ino()));
+    let current = identity(Path::new("."))?;
+
+    let names = [std::env::var_os(DIRECTORY).map(PathBuf::from), std::env::current_dir().ok()];
+    names.into_iter().flatten().find(|path| path.is_absolute() && identity(path) == Some(current))
+}
+
+fn absolute(path: &Path) -> io::Result<PathBuf> {
+    std::path::absolute(working_directory().unwrap_or_default().join(path))
 }
 
 /// Returns the file that a shell would run for the first `word` of a command ("Command Search and

@@ -18,7 +18,7 @@ use quorate_settings::service::OWN_PROGRAM;
 use quorate_supervisor::child_limits;
 use quorate_system::account::Account;
 use quorate_system::trusted_path::{self, Owners};
-use quorate_system::users;
+use quorate_system::{kill, users};
 use rustix::fs::Mode;
 use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
 
@@ -29,6 +29,8 @@ pub(super) const REHEARSE: &str = "rehearse";
 /// The variable that carries a `ProgramSetup` to the helper, as JSON. In this form, a variable such
 /// as `LD_PRELOAD` has no effect on quorate's own processes, and `ps` does not show it.
 const SETUP_VARIABLE: &str = "QUORATE_PROGRAM_SETUP";
+/// The variable with the name of the working directory, in which links are not resolved.
+pub(super) const DIRECTORY: &str = "PWD";
 /// How error messages name the place where the user has to correct a setting.
 const DEFINITION: &str = "the service file or command line";
 /// The maximum number of warnings about one `env_file`.
@@ -74,11 +76,14 @@ pub(super) fn file_of(program: &str) -> &str {
 /// Applies the setup from `SETUP_VARIABLE` to this process and to `command`, which runs `program`.
 fn prepare(user: &str, program: &str, command: &mut Command) -> Result<(), String> {
     let setup = match std::env::var(SETUP_VARIABLE) {
-        Ok(json) => setup_from(&json)?,
+        // Only a `command` step has this variable.
+        Ok(json) => kill::check_killable(program).and_then(|()| setup_from(&json))?,
         Err(_) => ProgramSetup::default(),
     };
     if !setup.is_from_command_line {
         umask(Mode::WGRP | Mode::WOTH);
+    } else if setup.dir.is_none() {
+        enter_daemons_directory()?;
     }
 
     let Entered { variables, warnings } = enter(user, program, &setup)?;
@@ -92,6 +97,17 @@ fn prepare(user: &str, program: &str, command: &mut Command) -> Result<(), Strin
         command.stdout(stdout).stderr(stderr);
     }
     Ok(())
+}
+
+/// Enters the daemon's directory by its name, which may lead to a new release by now. The inherited
+/// directory stays if that name is gone.
+fn enter_daemons_directory() -> Result<(), String> {
+    match std::env::var(DIRECTORY) {
+        Ok(dir) if Path::new(&dir).is_symlink() || Path::new(&dir).exists() => {
+            std::env::set_current_dir(&dir).map_err(|error| format!("cannot enter {dir}: {error}"))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Tests whether `user` could run `program` with the paths in `setup`. This changes nothing on the
@@ -165,7 +181,7 @@ fn enter(user: &str, program: &str, setup: &ProgramSetup) -> Result<Entered, Str
     if let Some(dir) = setup.dir.as_deref().or(default_dir) {
         std::env::set_current_dir(dir).map_err(|error| files::unusable("dir", dir, &error))?;
     }
-    variables.extend(setup.dir.iter().map(|dir| ("PWD".to_owned(), dir.into())));
+    variables.extend(setup.dir.iter().map(|dir| (DIRECTORY.to_owned(), dir.into())));
     variables.extend(setup.env.iter().map(|(name, value)| (name.clone(), value.into())));
 
     let mut warnings = Vec::new();

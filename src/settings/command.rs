@@ -76,6 +76,14 @@ pub fn split_words(line: &str) -> Vec<String> {
     words
 }
 
+/// Quotes `word` for a shell, if that is needed.
+pub fn shell_word(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "._-/:".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', "'\\''"))
+}
+
 /// Renders a command for node.yaml.
 pub(super) fn render(words: &[String]) -> String {
     let words: Vec<_> = words.iter().map(|word| quoted(word)).collect();

@@ -34,6 +34,7 @@ mod merge;
 pub mod destination;
 pub mod service_edit;
 pub mod main_service;
+pub mod delegation;
 pub mod spans;
 pub mod masks;
 pub mod redact;
@@ -68,7 +69,7 @@ pub mod yaml;
 pub mod zones;
 
 pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
-pub use command::split_words;
+pub use command::{shell_word, split_words};
 pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
 pub use error::ConfigError;
 pub use kind::{FileKind, kind_of};

@@ -34,6 +34,7 @@ use super::keys::Secrecy;
 use super::spans::{Spans, Step};
 use super::yaml::{self, YamlNode};
 
+pub(crate) use arguments::without_named_secrets;
 pub use arguments::{in_words, without_arguments};
 pub(super) use finder::{SecretFinder, in_value, is_in_secret_section, secrecy_at};
 pub use finder::{in_secret_file, is_public_header, is_sensitive};

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::{Owners, volume};
@@ -54,18 +54,15 @@ fn beside_state(failure: Failure, paths: &Paths) -> Failure {
     Failure::new(Exit::NoInput, message)
 }
 
-/// Refuses the open node.yaml `file` if another account may have put it on the volume of the state
-/// (R303). `may_move` cannot decide this, because the file itself sets it.
+/// Refuses the open node.yaml `file` if another account may have put it beside the state (R303).
+/// `may_move` cannot decide this, because the file itself sets it.
 fn refuse_planted_file(file: &File, paths: &Paths) -> Result<(), Failure> {
-    const WRITABLE_BY_GROUP_OR_ALL: u32 = 0o022;
-
     let config = &paths.config.path;
-    let top_of = |path| volume::shared_top_of(path, Owners::of_this_process());
-    let Some(top) = top_of(config) else { return Ok(()) };
-    let volume = fs::metadata(&top)?;
-    if volume.mode() & WRITABLE_BY_GROUP_OR_ALL == 0 || top_of(&paths.state_dir.path) != Some(top) {
+    let Some(top) = open_directory_of(config) else { return Ok(()) };
+    if open_directory_of(&paths.state_dir.path).as_ref() != Some(&top) {
         return Ok(());
     }
+    let volume = fs::metadata(&top)?;
 
     // The path may be a symbolic link, which has an owner of its own.
     let owners = [file.metadata()?.uid(), fs::symlink_metadata(config)?.uid()];
@@ -73,11 +70,24 @@ fn refuse_planted_file(file: &File, paths: &Paths) -> Result<(), Failure> {
     let Some(stranger) = owners.into_iter().find(|it| !trusted.contains(it)) else { return Ok(()) };
 
     let message = format!(
-        "{} names programs, but belongs to user {stranger}, on a volume that others can write: \
+        "{} names programs, but belongs to user {stranger}, below a directory that others can write: \
          check what is in the file, then give it to the daemon's user",
         config.display()
     );
     Err(Failure::new(Exit::Permission, message))
+}
+
+/// Returns the directory above `path` in which other accounts can create files. That is the top of a
+/// shared volume, or a sticky directory, whose files are otherwise trusted.
+fn open_directory_of(path: &Path) -> Option<PathBuf> {
+    const WRITABLE_BY_GROUP_OR_ALL: u32 = 0o022;
+    const STICKY: u32 = 0o1000;
+
+    let mode = |directory: &Path| fs::metadata(directory).map_or(0, |it| it.mode());
+    let path = std::path::absolute(path).ok()?;
+    let sticky = || path.ancestors().find(|it| mode(it) & STICKY != 0).map(Path::to_owned);
+    let top = volume::shared_top_of(&path, Owners::of_this_process()).or_else(sticky)?;
+    (mode(&top) & WRITABLE_BY_GROUP_OR_ALL != 0).then_some(top)
 }
 
 fn parse_settings(file: &File, config: &Path) -> Result<NodeSettings, Failure> {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_protocol::runner::definition::START_TIMEOUT;
 use ring::digest::{SHA256, digest};
 
+use super::delegation::Delegation;
 use super::error::{ConfigError, Location};
 use super::keys::{
     COMMAND, File, Key, Mapping, SWITCH, Shape, Type, choice, duration, hours, is_same, keys,
@@ -585,6 +586,9 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         }
         (None, Some(command)) => {
             let (setup, stop_request) = service_program::read(&table)?;
+            if let Some(it) = Delegation::of(&command, setup.dir.as_deref().unwrap_or("/")) {
+                return Err(table.problem_with("command", it.problem()).hint(it.advice()));
+            }
             let allowed = ["user", "recycles"]
                 .into_iter()
                 .chain(ProgramKeys::KEYS.iter().map(|key| key.name));

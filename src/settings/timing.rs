@@ -36,8 +36,7 @@ keys! {
         /// its promise to the master. A lost machine is replaced after this long.
         dead_after: Option<Duration> =
             DURATION.format("200ms to 300s").without("`4s`, or the preset's"),
-        /// How long hooks and programs may take to stop when the lease expires. For `quorate run`
-        /// without --grace, this limit also applies to a planned stop.
+        /// How long hooks and programs may take to stop when the lease expires.
         stop: Option<Duration> = DURATION
             .format("a duration that leaves the master three heartbeats of each lease")
             .without("`500ms`, or the preset's"),

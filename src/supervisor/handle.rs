@@ -51,6 +51,8 @@ pub struct RunSpec {
     /// Whether CMD requires a control group of its own. If so, CMD is not started when none can be
     /// created.
     pub needs_cgroup: bool,
+    /// Whether CMD fails if it keeps a process that the supervisor may not kill.
+    pub must_be_killable: bool,
 }
 
 /// A pipe that replaces the standard error which CMD would otherwise inherit.
@@ -82,7 +84,7 @@ pub enum SupervisorEvent {
     Ending,
     /// CMD was not started, because its deadline had passed.
     TooLate,
-    /// CMD could not be started.
+    /// CMD could not be started, or the supervisor terminates it for this reason.
     Failed(String),
     /// The supervisor has ended.
     Closed,
@@ -175,6 +177,7 @@ impl ReadySupervisor {
             planned_exit_after: spec.planned_exit_after,
             group: spec.group,
             needs_cgroup: spec.needs_cgroup,
+            must_be_killable: spec.must_be_killable,
         };
 
         let Self { channel, pid, cgroup, .. } = self;

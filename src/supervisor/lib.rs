@@ -40,6 +40,7 @@ pub mod child_limits;
 pub mod resume_timer;
 mod run_messages;
 pub mod run_supervisor;
+mod descendant_watch;
 pub mod exec;
 pub mod oom;
 pub mod oneshot;

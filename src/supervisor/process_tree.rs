@@ -110,8 +110,9 @@ impl ProcessTree {
         kill_all(|| living_below(Snapshot::take(), roots, |_| false));
     }
 
-    /// Sends each of `signals` in turn to all processes of the tree that `scan` has found.
-    pub fn signal(&self, scan: io::Result<Snapshot>, signals: &[Signal]) {
+    /// Sends each of `signals` in turn to all processes of the tree that `scan` has found, and
+    /// returns those processes.
+    pub fn signal(&self, scan: io::Result<Snapshot>, signals: &[Signal]) -> Vec<Process> {
         let found = self.find(scan);
         for signal in signals {
             for process in &found {
@@ -119,6 +120,7 @@ impl ProcessTree {
                 let _ = send(process.pid, *signal);
             }
         }
+        found
     }
 
     /// Makes one attempt to kill all processes. The caller repeats this until `reap` finds none

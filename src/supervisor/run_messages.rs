@@ -35,6 +35,8 @@ pub(crate) enum RunCommand {
         /// Whether CMD requires a control group of its own. If so, CMD is not started when none can
         /// be created.
         needs_cgroup: bool,
+        /// Whether CMD fails if it keeps a process that the supervisor may not kill.
+        must_be_killable: bool,
     },
     /// Replaces both deadlines.
     Extend {
@@ -83,7 +85,7 @@ pub(crate) enum RunReport {
     Ending,
     /// CMD was not started, because its deadline had passed.
     TooLate,
-    /// CMD was not started, because of a system error.
+    /// CMD was not started because of a system error, or has a process that cannot be killed.
     Failed {
         /// The error message.
         words: String,

@@ -12,13 +12,14 @@ use std::time::Duration;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
-use quorate_system::kill_switch::KillSwitch;
-use quorate_system::procfs::Snapshot;
+use quorate_system::kill;
+use quorate_system::procfs::{self, Process, Snapshot};
 use rustix::event::{PollFd, PollFlags};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
+use crate::descendant_watch::{DescendantWatch, can_escape};
 use crate::exec::{self, ExecEnvironment, Launched, LauncherConnection};
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
@@ -57,8 +58,10 @@ struct RunSupervisor<'a> {
     main: Pid,
     /// The connection to the launcher that executes CMD.
     start: LauncherConnection,
-    /// Kills CMD's process group when it is dropped, or if this process dies.
-    kill_switch: Option<KillSwitch>,
+    /// Kills CMD's process groups when it is dropped, or if this process dies.
+    watch: DescendantWatch,
+    /// Whether CMD fails if it keeps a process that this process may not kill.
+    must_be_killable: bool,
     /// Whether the client has closed the channel.
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
@@ -102,6 +105,7 @@ impl<'a> RunSupervisor<'a> {
             planned_exit_after,
             group,
             needs_cgroup,
+            must_be_killable,
         } = command
         else {
             return Err(io::Error::other("the second command must be `begin`"));
@@ -156,7 +160,8 @@ impl<'a> RunSupervisor<'a> {
             backoff: KillBackoff::default(),
             main,
             start,
-            kill_switch: Some(kill_switch),
+            watch: DescendantWatch::new(main, kill_switch, crate::now()),
+            must_be_killable,
             client_is_gone: false,
             main_has_ended: false,
             planned_exit_from,
@@ -177,7 +182,12 @@ impl<'a> RunSupervisor<'a> {
             let action = self.next_action(now);
             self.report_ending();
             match action {
-                StopAction::Idle => {}
+                StopAction::Idle => {
+                    if self.fails_by_unkillable_process(now) {
+                        self.schedule.end(now);
+                        continue;
+                    }
+                }
                 StopAction::Ask => {
                     self.ask_to_stop();
                     // The time to kill may have come meanwhile.
@@ -206,6 +216,24 @@ impl<'a> RunSupervisor<'a> {
         self.schedule.next_action(now)
     }
 
+    /// Looks at CMD's processes, and reports a failure if CMD keeps one that cannot be killed. This
+    /// needs no timer, because each renewal of the lease wakes the supervisor.
+    fn fails_by_unkillable_process(&mut self, now: Moment) -> bool {
+        self.watch.look(now, self.schedule.wake());
+        if !self.must_be_killable || !self.schedule.is_running() {
+            return false;
+        }
+        let Some(pid) = self.watch.lasting_unkillable(now, self.group()) else { return false };
+
+        let words = format!(
+            "quorate may not kill its {}, which belongs to another user: remove sudo or the like, \
+             or run quorate as root",
+            kill::public_name(pid)
+        );
+        self.channel.send(&RunReport::Failed { words });
+        true
+    }
+
     /// Sends the request to stop. If the main process has exited by itself, it cannot pass the
     /// request on, so the processes that it has left behind get the signal.
     ///
@@ -221,13 +249,30 @@ impl<'a> RunSupervisor<'a> {
         };
 
         let scan = Snapshot::take_unless(|| self.next_action(crate::now()) == StopAction::Kill);
-        self.base.tree.signal(scan, signals);
+        let found = self.base.tree.signal(scan, signals);
+        if self.must_be_killable {
+            self.ask_sudo_to_kill(&found);
+        }
     }
 
-    /// Makes one attempt to kill all processes. CMD's own process group goes first, because the
+    /// Lets sudo kill each of `processes` that it has started, and that this process cannot kill.
+    /// At SIGALRM, sudo sends its command SIGHUP and SIGTERM, and SIGKILL two seconds later
+    /// (`terminate_command` in src/exec.c of sudo).
+    fn ask_sudo_to_kill(&self, processes: &[Process]) {
+        for process in processes.iter().filter(|it| can_escape(it.pid, self.group())) {
+            if let Some(parent) = Pid::from_raw(process.parent)
+                && procfs::name_of(process.parent) == "sudo"
+            {
+                // If this fails, the process is reported as one that has survived.
+                kill_process(parent, Signal::ALARM).ok();
+            }
+        }
+    }
+
+    /// Makes one attempt to kill all processes. CMD's known process groups go first, because the
     /// search for the others is slow on a busy machine.
     fn kill(&mut self) {
-        drop(self.kill_switch.take());
+        self.watch.kill_groups();
         self.base.kill();
     }
 

@@ -8,7 +8,8 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-use rustix::process::Signal;
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, test_kill_process};
 use rustix::thread::{CapabilitySet, capabilities};
 
 use crate::procfs;
@@ -68,17 +69,32 @@ pub fn stop_then_kill<T: Killable>(mut list: impl FnMut() -> Vec<T>) -> io::Resu
     outcome
 }
 
-/// Returns a warning if `program` starts processes of another user, and this process lacks the
-/// capability to kill those (kill(2)). `program` is the first word of a command.
-pub fn warning_about(program: &Path) -> Option<String> {
-    let name = USER_SWITCHERS.into_iter().find(|name| program.ends_with(name))?;
-    if capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::KILL)) {
-        return None;
-    }
+/// Returns whether this process may signal `pid`, or `pid` does not exist (kill(2)).
+pub fn is_permitted(pid: i32) -> bool {
+    Pid::from_raw(pid).is_none_or(|pid| test_kill_process(pid) != Err(Errno::PERM))
+}
+
+/// Returns whether this process may kill the processes of other users.
+pub fn may_kill_all() -> bool {
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::KILL))
+}
+
+/// Returns why quorate cannot run `program` without root, if that program starts processes of another
+/// user. `program` is the first word of a command.
+pub fn why_root_is_needed(program: &str) -> Option<String> {
+    let name = USER_SWITCHERS.into_iter().find(|name| Path::new(program).ends_with(name))?;
     Some(format!(
-        "without root, quorate may not kill what {name} starts, so a second copy can keep running \
-         beside the next master's: remove {name}, and run quorate as root or as the program's user"
+        "without root, quorate may not kill what {name} starts, which would go on beside the next \
+         master's copy: remove {name}, and run quorate as root or as the program's user"
     ))
+}
+
+/// Fails if this process could not kill what `program` starts (R310).
+pub fn check_killable(program: &str) -> Result<(), String> {
+    match why_root_is_needed(program) {
+        Some(why) if !may_kill_all() => Err(why),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Formats a process for use in a message.

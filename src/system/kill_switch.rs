@@ -40,9 +40,9 @@ const F_SETSIG: c_int = 10;
 pub struct KillSwitch([OwnedFd; 2]);
 
 impl KillSwitch {
-    /// Arms a switch for the process group that `leader` leads, now or later. `leader` must be a child
-    /// that has not been reaped, so that its id cannot have been reused. A group that `leader` has
-    /// merely joined is never killed.
+    /// Arms a switch for the process group that `leader` leads, now or later. The id must not have been
+    /// reused, so it must be that of an unreaped child, or of a group in which the caller has just
+    /// seen a descendant. A group that `leader` has merely joined is never killed.
     pub fn arm(leader: Pid) -> io::Result<Self> {
         // Both ends have `O_CLOEXEC`. A child that kept them open would prevent the signal.
         let (one, other) = UnixStream::pair()?;

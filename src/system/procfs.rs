@@ -253,7 +253,7 @@ pub fn first_children_of(parent: i32, buffer: &mut [u8]) -> io::Result<impl Iter
 
 /// Reads the ids of the children of `parent` from /proc/PID/task/TID/children. The hidepid= mount
 /// option does not filter these files.
-fn listed_children(parent: i32) -> io::Result<Vec<i32>> {
+pub fn listed_children(parent: i32) -> io::Result<Vec<i32>> {
     let mut found = Vec::new();
     for thread in fs::read_dir(format!("/proc/{parent}/task"))? {
         let list = match fs::read(thread?.path().join("children")) {
@@ -373,6 +373,12 @@ pub fn environment_of(pid: i32) -> Option<Vec<Vec<u8>>> {
 /// the session was created in another PID namespace.
 pub fn session_of(pid: i32) -> Option<i32> {
     getsid(Some(Pid::from_raw(pid))).ok().map(Pid::as_raw)
+}
+
+/// Returns the process group of `pid`, even if /proc hides the process. Returns `None` if the process
+/// has exited, or the group was created in another PID namespace.
+pub fn group_of(pid: i32) -> Option<i32> {
+    nix::unistd::getpgid(Some(Pid::from_raw(pid))).ok().map(Pid::as_raw).filter(|id| *id != 0)
 }
 
 /// Returns the name of this process's time namespace (time_namespaces(7)), or an empty string if

@@ -49,6 +49,9 @@ pub enum Attendance {
     Waiting {
         /// Whether the node has found the client's own key at the first address of the list.
         reaches_founder: bool,
+        /// Whether the node has met a member of a cluster, and so takes part in no founding.
+        #[serde(default)]
+        has_met_member: bool,
     },
     /// The node belongs to the cluster with the name `cluster`.
     Member {

@@ -52,6 +52,9 @@ scattered)
 esac
 "#;
 
+/// Lets a planned move kill a program that ignores SIGTERM as soon as a lost lease does.
+pub(crate) const SHORT_GRACE: &str = "--grace=4s";
+
 /// A cluster whose nodes can run the test program with `quorate run`.
 pub(crate) struct RunCluster {
     pub(crate) cluster: Cluster,
@@ -162,8 +165,10 @@ impl RunCluster {
     pub(crate) fn assert_fails_over_after(mut self, breaks: impl FnOnce(&mut Cluster, &str)) {
         let names: Vec<_> = self.cluster.nodes.iter().map(|node| node.name.clone()).collect();
         let (master, _) = self.cluster.await_settled();
-        let _runs: Vec<_> =
-            names.iter().map(|name| self.start(name, &["--restart"], "stubborn")).collect();
+        let _runs: Vec<_> = names
+            .iter()
+            .map(|name| self.start(name, &["--restart", SHORT_GRACE], "stubborn"))
+            .collect();
         let term = self.await_term_after(0);
 
         breaks(&mut self.cluster, &master);

@@ -11,7 +11,7 @@ use super::source::{program_files, root};
 
 /// Hyphenated words in the documentation that look like diagnostic codes, but are not. Most are
 /// names from other programs.
-const OTHER_WORDS: [&str; 19] = [
+const OTHER_WORDS: [&str; 22] = [
     "agent-check",
     "bind-dynamic",
     "bind-interfaces",
@@ -21,13 +21,16 @@ const OTHER_WORDS: [&str; 19] = [
     "listen-address",
     "lowest-id",
     "maintenance-mode",
+    "met-cluster",
     "min-replicas-to-write",
     "my-app",
     "no-resolv",
     "quorate-postgres",
+    "rc-service",
     "resource-stickiness",
     "start-stop-daemon",
     "supervise-daemon",
+    "systemd-run",
     "todc-utils",
     "x-goog-if-generation-match",
     "x-cluster",

@@ -1,19 +1,21 @@
 //! `quorate config`: validates configuration files, and shows the timing and the paths in use.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use quorate_runner::files;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::extension::refuse_fragment;
 use quorate_settings::node::{self, NodeSettings};
 use quorate_settings::paths::{Paths, ResolvedPath};
+use quorate_settings::service::Step;
 use quorate_settings::suggest::is_same;
 use quorate_settings::{FileKind, cluster, kind_of, node_check, service};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::Owners;
-use quorate_system::{time_zone, trusted_path, watchdog_device};
+use quorate_system::{kill, time_zone, trusted_path, watchdog_device};
 use quorate_wire::control::SCHEMA;
 use serde::Serialize;
 
@@ -28,9 +30,9 @@ use crate::timing::{self, Budget, Preset};
 pub(super) const CHECK: CommandSpec = CommandSpec {
     operand: Operand::Optional("FILE"),
     about: "Checks FILE, which may be a node.yaml, a cluster.yaml or a service file. `-` is\n\
-            standard input. Without FILE, it checks this node's node.yaml, and the\n\
-            cluster.yaml in its state directory if there is one. Programs in node.yaml are\n\
-            checked too.",
+            standard input. Without FILE, it checks this node's node.yaml and service files,\n\
+            and the cluster.yaml in its state directory if there is one. Programs in\n\
+            node.yaml are checked too.",
     exits: &[
         (65, "it is larger than 1 MiB"),
         (66, "it does not exist, or is not a readable regular file"),
@@ -55,7 +57,7 @@ fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     let text = read(file)?;
     if service::is_service_file(&text) {
         let name = name_of(file);
-        service::parse("service", &text, &name).map_err(config_failure)?;
+        check_service(file, &text)?;
         let note = "a service file; `quorate service test NAME` tries it on this machine";
         console.print(&format!("{name}: valid\n  {note}\n"))?;
         return Ok(Exit::Done);
@@ -64,6 +66,49 @@ fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     refuse_fragment(&text, &name_of(file)).map_err(config_failure)?;
     let kind = kind_of(&text, &name_of(file)).map_err(config_failure)?;
     check(file, "", &text, kind, console)
+}
+
+/// Fails if the service runner would refuse `text`, which is the content of `file`.
+fn check_service(file: &Path, text: &str) -> Result<(), Failure> {
+    let name = name_of(file);
+    let service = service::parse("service", text, &name).map_err(config_failure)?;
+
+    // A runner with root accepts only root's files.
+    let is_of_user = file.metadata().is_ok_and(|it| it.uid() != 0);
+    for step in service.run.iter().chain(&service.backup) {
+        if let Step::Command { command, .. } = step
+            && let Some(why) = kill::why_root_is_needed(&command[0])
+            && (is_of_user || !kill::may_kill_all())
+        {
+            return Err(Failure::new(Exit::Config, format!("{name}: {why}")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks all service files of this node. The error names every file that would be refused.
+fn check_services(config: &Path, console: &mut Console<'_>) -> Result<(), Failure> {
+    let directory = service::directory(config);
+    let names = match files::names(&directory) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            console.note(&format!("{}: {error}, so it is not checked", directory.display()));
+            return Ok(());
+        }
+        names => names?,
+    };
+
+    let mut refusals = Vec::new();
+    for file in names.iter().map(|name| files::path_of(&directory, name)) {
+        match read(&file).and_then(|text| check_service(&file, &text)) {
+            Ok(()) => console.print(&format!("{}: valid\n", name_of(&file)))?,
+            // A file with a password is for root only.
+            Err(Failure { exit: Exit::Permission, message }) => {
+                console.note(&format!("{message}; it is not checked"));
+            }
+            Err(failure) => refusals.push(failure.message),
+        }
+    }
+    if refusals.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Config, refusals.join("\n"))) }
 }
 
 /// Validates `text`, which is the content of `file`, and prints the result with any notes.
@@ -152,12 +197,13 @@ fn watchdog_fit(config: &Path, document: &Path) -> Option<String> {
     })
 }
 
-/// Runs `quorate config check` without a file. Validates this node's node.yaml, and its
-/// cluster.yaml if there is one.
+/// Runs `quorate config check` without a file. Validates this node's node.yaml, its service
+/// files, and its cluster.yaml if there is one.
 fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
     let config = &paths.config.path;
     let own = read(config)?;
     check(config, "", &own, FileKind::Node, console)?;
+    check_services(config, console)?;
 
     let document = paths.state_dir.path.join("cluster.yaml");
     // Skip the file only if it certainly does not exist. If `exists` fails, `read` below reports

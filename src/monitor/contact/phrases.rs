@@ -305,10 +305,7 @@ pub(super) fn ack_command(name: &str) -> String {
 /// name looks like an option.
 pub(crate) fn shell_operand(name: &str) -> String {
     let separator = if name.starts_with('-') { "-- " } else { "" };
-    match name.chars().all(|c| c.is_alphanumeric() || "._-/:".contains(c)) {
-        true => format!("{separator}{name}"),
-        false => format!("{separator}'{}'", name.replace('\'', "'\\''")),
-    }
+    format!("{separator}{}", quorate_settings::shell_word(name))
 }
 
 /// Returns the numbers of passing and failing nodes when the incident began. For a recovery,

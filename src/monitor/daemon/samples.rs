@@ -201,11 +201,6 @@ fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
     }
 
     let node = finding.node.as_deref().map(Into::into);
-    // A rolling deploy brings the same empty argument to one node after another. Only the advice
-    // names the argument without the node.
-    if finding.is(Code::EmptyArgument) {
-        return IncidentCause::new("", &finding.advice, node);
-    }
     // Findings that are not about a service all get the same key on one node, and so count as a
     // single cause. The same goes for findings about a service's IP address. Other findings about a
     // service get separate keys below.

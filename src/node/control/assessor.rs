@@ -62,18 +62,14 @@ impl Control {
             if let Some(services) = &self.services {
                 services.ping();
             }
-            // These two findings last until the daemon restarts, so they are no reason to assess
-            // the node more often.
-            let had_findings = last_report
-                .findings
-                .iter()
-                .any(|it| !it.is(Code::HttpPortTaken) && !it.is(Code::EmptyArgument));
+            // This finding lasts until the daemon restarts, so it is no reason to assess the node
+            // more often.
+            let had_findings = last_report.findings.iter().any(|it| !it.is(Code::HttpPortTaken));
             self.examine_if_due(&status, had_findings);
             self.compare_clocks_if_due(&status);
             let own = self.self_report(&view, &status);
 
             log_lasting_runner_fault(&mut runner_fault, &own);
-            log_new_empty_argument(&last_report, &own);
             if !status.quorum.ok {
                 self.driver.log_lasting_lack_of_quorum();
             }
@@ -126,16 +122,6 @@ fn log_lasting_runner_fault(fault: &mut Transient, own: &SelfReport) {
         }
         Some(_) => {}
         None => *fault = Transient::Absent,
-    }
-}
-
-/// Logs the warning about an empty argument when it appears: at the daemon's start, or when this node
-/// becomes a voter.
-fn log_new_empty_argument(before: &SelfReport, own: &SelfReport) {
-    if let Some(finding) = own.findings.iter().find(|finding| finding.is(Code::EmptyArgument))
-        && !before.findings.contains(finding)
-    {
-        log::warn!("{}; {}", finding.message, finding.advice);
     }
 }
 

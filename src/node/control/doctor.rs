@@ -9,7 +9,6 @@ use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::oom;
 use quorate_wire::control::{AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport};
-use quorate_wire::findings::Finding;
 use quorate_wire::hello::SPOKEN;
 use quorate_wire::words::EventLevel;
 use rustix::process::{Resource, getrlimit};
@@ -27,8 +26,6 @@ pub struct DoctorFacts {
     pub writing: Arc<WriteInProgress>,
     /// Whether the daemon serves no HTTP because the default address was in use at its start.
     pub is_http_taken: bool,
-    /// The warning about an empty argument on the daemon's command line.
-    pub empty_argument: Option<Finding>,
     /// Whether the daemon's hooks are run by a separate supervisor process.
     pub has_guard: bool,
     /// The period in which no daemon ran on this node. It begins at the previous daemon's last

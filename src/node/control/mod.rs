@@ -22,7 +22,6 @@ pub mod operators;
 pub mod permissions;
 mod jobs;
 mod own_findings;
-pub(crate) mod empty_argument;
 mod records;
 pub mod report;
 pub mod socket;

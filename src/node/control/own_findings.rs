@@ -265,7 +265,6 @@ impl Control {
             Vec::from_iter(carrier),
             files,
             Vec::from_iter(self.clock_finding()),
-            Vec::from_iter(self.empty_argument(status)),
             hooks,
             objections,
             past,
@@ -299,11 +298,6 @@ impl Control {
         let message = format!("a second copy may be running on {node}");
         let advice = format!("kill these processes as root on {node}, or reboot {node}");
         Some(Finding::outage(Code::KillRefused, message, advice).with_detail(&format!(": {why}")))
-    }
-
-    /// Returns the warning about an empty argument, unless this node never runs a program.
-    fn empty_argument(&self, status: &StatusReport) -> Option<Finding> {
-        if status.may_lead() { self.doctor_facts.empty_argument.clone() } else { None }
     }
 
     /// Returns a finding for each hook whose last run failed.

@@ -9,7 +9,7 @@ use quorate_system::poll::Deadline;
 /// The delay after the first failure. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// The maximum delay between two attempts (H30).
-pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(2);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// The maximum delay for an observer that is offline.
 ///
 /// It is long because there may be thousands of observers. An observer that comes back connects on

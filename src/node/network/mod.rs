@@ -30,7 +30,7 @@
 //! | `recovery-watch` | queries the voters of the old cluster after a forced recovery | their answers |
 //! | `observers` | serves the sessions with all observers | their outboxes and sockets |
 
-mod backoff;
+pub(crate) mod backoff;
 pub(crate) mod callback;
 pub mod cluster_query;
 pub mod connect;

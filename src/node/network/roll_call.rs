@@ -97,8 +97,8 @@ impl Roll {
 
 /// The node that answers a roll call.
 pub(crate) enum Respondent<'a> {
-    /// A node without a state. `reaches_founder` is as in [`Attendance::Waiting`].
-    Waiting { roll: &'a Roll, reaches_founder: bool },
+    /// A node without a state. The flags are as in [`Attendance::Waiting`].
+    Waiting { roll: &'a Roll, reaches_founder: bool, has_met_member: bool },
     /// A member of `cluster`. `token_for` returns the join token of a node that may still use it.
     Member { roll: &'a Roll, cluster: &'a str, token_for: &'a dyn Fn(&NodeId) -> Option<String> },
     /// A member that was started without a list or without a secret.
@@ -125,8 +125,8 @@ pub(crate) fn answer(
     };
 
     let answer = match *respondent {
-        Respondent::Waiting { roll, reaches_founder } if is_proved(roll) => {
-            proved(roll, Attendance::Waiting { reaches_founder })
+        Respondent::Waiting { roll, reaches_founder, has_met_member } if is_proved(roll) => {
+            proved(roll, Attendance::Waiting { reaches_founder, has_met_member })
         }
         Respondent::Member { roll, cluster, token_for } if is_proved(roll) => {
             let token = if has_same_list(roll) { token_for(&call.node) } else { None };

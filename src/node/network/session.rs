@@ -42,7 +42,7 @@ use quorate_wire::frame::{self, Class, Frame, FrameError, Frames};
 use quorate_wire::hello::HelloError;
 use quorate_wire::proof::{EXPORT_LABEL, SessionNumber};
 use rustls::pki_types::CertificateDer;
-use rustls::server::Acceptor;
+use rustls::server::{Accepted, AcceptedAlert, Acceptor};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
 pub(crate) use self::member::Received;
@@ -466,21 +466,20 @@ fn choose_config(
     listening: &Listening,
     deadline: Deadline,
 ) -> Result<ServerConnection, SessionError> {
+    let accepted = read_client_hello(socket, deadline)?;
+    let config = listening.answering(&accepted.client_hello());
+    accepted.into_connection(config).map_err(|refused| refuse(socket, refused))
+}
+
+/// Reads from a new connection until the client's `ClientHello` is complete.
+pub(crate) fn read_client_hello(
+    socket: &TcpStream,
+    deadline: Deadline,
+) -> Result<Accepted, SessionError> {
     let mut acceptor = Acceptor::default();
-    // Read until the `ClientHello` is complete. The loop returns on success, and breaks with the
-    // TLS error and its alert if rustls rejects the client.
-    let (error, mut alert) = loop {
-        match acceptor.accept() {
-            Ok(Some(accepted)) => {
-                let config = listening.answering(&accepted.client_hello());
-                match accepted.into_connection(config) {
-                    Ok(connection) => return Ok(connection),
-                    Err(refused) => break refused,
-                }
-            }
-            // The `ClientHello` is not complete yet.
-            Ok(None) => {}
-            Err(refused) => break refused,
+    loop {
+        if let Some(accepted) = acceptor.accept().map_err(|refused| refuse(socket, refused))? {
+            return Ok(accepted);
         }
 
         if deadline.has_passed() {
@@ -495,13 +494,15 @@ fn choose_config(
             }
             Err(error) => return Err(error.into()),
         }
-    };
+    }
+}
 
-    // The handshake has failed, so send the alert. Errors are ignored, because the client notices
-    // the closed connection even without the alert.
+/// Sends the alert of a handshake that rustls has rejected, and returns the error.
+fn refuse(socket: &TcpStream, (error, mut alert): (rustls::Error, AcceptedAlert)) -> SessionError {
+    // Errors are ignored, because the client notices the closed connection even without the alert.
     let _ = alert.write(&mut &*socket);
     let _ = socket.shutdown(Shutdown::Write);
-    Err(SessionError::Tls(error))
+    SessionError::Tls(error)
 }
 
 /// An encoded message, which can be sent to many peers.

@@ -281,6 +281,12 @@ impl Listening {
     }
 }
 
+/// Returns whether `hello` opens the election session of a member. Other TLS clients offer more
+/// than one signature scheme, and all other sessions of quorate name a protocol.
+pub(crate) fn is_from_member(hello: &ClientHello<'_>) -> bool {
+    hello.signature_schemes() == [SignatureScheme::ED25519] && hello.alpn().is_none()
+}
+
 fn server_config(keys: &Keys, verifier: PinVerifier) -> Result<Arc<ServerConfig>, Error> {
     let provider = Arc::clone(&verifier.provider);
     let mut config = ServerConfig::builder_with_provider(provider)

@@ -11,13 +11,14 @@ use std::time::Duration;
 use crossbeam_channel::select;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::Member;
-use quorate_protocol::undo::UndoState;
+use quorate_protocol::undo::{ExitScope, UndoState};
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::Signal;
 use quorate_wire::codes::Code;
 use signal_hook::consts::SIGINT;
 
+use super::machine;
 use super::{FLUSH_WITHIN, LOG_FLUSH_WITHIN, Parts, log_status, votes};
 use crate::control::report;
 use crate::events::DaemonEvent;
@@ -174,6 +175,7 @@ pub(super) fn stop(parts: &Parts, flush: Duration) {
 
     let is_graceful = !flush.is_zero();
     if is_graceful {
+        report_unfinished_cleanup(parts);
         announce_stop(parts);
     }
     parts.network.stop(flush);
@@ -188,6 +190,17 @@ pub(super) fn stop(parts: &Parts, flush: Duration) {
     parts.driver.flush_history(LOG_FLUSH_WITHIN);
     parts.socket.remove();
     log::info!("stopped");
+}
+
+/// Tells the other nodes whether they have to wait for what this node has not cleaned up (R309).
+fn report_unfinished_cleanup(parts: &Parts) {
+    let (hooks, services) = parts.driver.undo_states();
+    if hooks.and(services).open_term().is_none() {
+        return;
+    }
+
+    let scope = if machine::is_shutting_down() { ExitScope::Machine } else { ExitScope::Daemon };
+    parts.driver.deliver(Input::ExitUncleaned(scope));
 }
 
 /// Notifies the other nodes that this daemon is stopping on purpose, so that their monitoring does

@@ -28,10 +28,10 @@ use quorate_system::thread::spawn;
 use quorate_wire::codes::Code;
 
 use super::{Parts, ServeOptions, die, votes};
+use crate::control::Control;
 use crate::control::doctor::DoctorFacts;
 use crate::control::operators::OperatorService;
 use crate::control::socket::ControlSocket;
-use crate::control::{Control, empty_argument};
 use crate::core::document_queue::DocumentQueue;
 use crate::core::driver::{Driver, Notice, restore_step_down};
 use crate::core::stall_detector;
@@ -77,7 +77,7 @@ pub(super) struct Startup {
 /// verified, and no client is answered before the node is running. The caller starts the election
 /// loop last.
 pub(super) fn start(
-    options @ ServeOptions { paths, flags, extensions, .. }: &ServeOptions,
+    ServeOptions { paths, flags, extensions, .. }: &ServeOptions,
     settings: &NodeSettings,
     keys: Keys,
     store: StateFile,
@@ -150,7 +150,6 @@ pub(super) fn start(
             listens: network.listens().to_owned(),
             writing: Arc::clone(store.writing()),
             is_http_taken: listeners.is_default_taken(settings),
-            empty_argument: empty_argument::finding(options, driver.name().as_str()),
             has_guard: settings.hooks.is_some(),
             downtime: store.downtime(),
         },

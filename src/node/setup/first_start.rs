@@ -5,7 +5,7 @@
 //! The flags usually stay set. If the node that created the cluster loses its state, they would
 //! tell it to create a second cluster. To prevent that, a node that has a join token always joins,
 //! even if it is told to create the cluster. Likewise, a node that has lost its list of peers does
-//! not create a cluster alone.
+//! not create a cluster alone, and neither does a node that former members still dial.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -31,11 +31,11 @@ use quorate_wire::token::TokenFrom;
 
 use crate::network::roll_call::Roll;
 use crate::setup::founder::{self, Invited};
-use crate::setup::gathering;
 use crate::setup::init::{self, InitOptions, InitPlan};
 use crate::setup::join::{self, JoinOptions};
 use crate::setup::serve_flags::ServeFlags;
 use crate::setup::state_origin::{StateOrigin, has_state, is_awaited, lacks_token, retry_reason};
+use crate::setup::{former_members, gathering};
 
 /// The flags that only set a key in node.yaml, each with that key.
 const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
@@ -326,6 +326,7 @@ fn found(paths: &Paths, mut plan: InitPlan, flags: &ServeFlags) -> Result<StateO
     if let Some(note) = init::leave_loopback(&mut plan) {
         logger::write_now(&note);
     }
+    former_members::refuse_if_dialed(&plan.settings)?;
     founder::found(paths, plan, &name, invited)?;
     Ok(StateOrigin::FirstStart)
 }

@@ -23,6 +23,7 @@ use quorate_wire::proof::kept;
 use quorate_wire::token::Token;
 
 use crate::network::roll_call::Roll;
+use crate::setup::gathering::MET_CLUSTER;
 use crate::setup::identity;
 use crate::setup::init::{self, InitOptions, InitPlan, own_address};
 use crate::setup::recovery::old_states;
@@ -126,14 +127,14 @@ fn check_unused(directory: &StateDir, marker: &Path) -> Result<(), Failure> {
     // before.
     let has_key = identity::key_file(directory.path()).exists();
     let has_lost_state = has_key && identity::unspent_storage(directory)?.is_none();
-    let evidence =
-        if has_lost_state || directory.has(STATE_FILE) || !old_states(directory).is_empty() {
-            directory.path()
-        } else if marker.exists() {
-            marker
-        } else {
-            return Ok(());
-        };
+    let has_remains = directory.has(STATE_FILE) || !old_states(directory).is_empty();
+    let evidence = if has_lost_state || has_remains || directory.has(MET_CLUSTER) {
+        directory.path()
+    } else if marker.exists() {
+        marker
+    } else {
+        return Ok(());
+    };
 
     Err(Failure::new(
         Exit::Config,

@@ -1,7 +1,7 @@
 //! Founds a cluster from `--peers` and a shared secret.
 //!
 //! A node without a state repeats a *roll call*: it asks every other listed node whether that node
-//! has a state. It writes nothing until one of two things happens:
+//! has a state. It creates no state until one of two things happens:
 //!
 //! - The first node of the list, the *founder*, learns in one round that all others are waiting. It
 //!   creates a cluster of itself, with one invitation for each other name.
@@ -10,16 +10,23 @@
 //! A crash loses nothing, because the founder's state and the invitations are one atomic write, and
 //! a join can be repeated.
 //!
+//! A rolling deploy into a new folder takes the state from one node after another, until no member
+//! is left. A node that has met a member therefore leaves a mark, and takes part in no founding while
+//! that mark exists (R312).
+//!
 //! Two machines may both be started with the founder's name. Each waiting node therefore confirms
 //! only the process that it finds at the founder's address, which it recognizes by a key that lasts
 //! as long as that process. This also shows that the node will be able to send its join request.
 
 mod waiting_room;
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_disk::state_dir::StateDir;
 use quorate_protocol::types::NodeId;
+use quorate_settings::config_files;
 use quorate_settings::paths::Paths;
 use quorate_settings::peer_list::ListedPeer;
 use quorate_system::clock::pause;
@@ -37,12 +44,17 @@ use crate::setup::init::{self, InitPlan};
 use crate::setup::join;
 use crate::setup::state_origin::{StateOrigin, has_state, lacks_token, retry_reason};
 
+/// The name of the file in the state directory that records that this node has met a member.
+pub(super) const MET_CLUSTER: &str = "met-cluster";
+
 /// The conclusion from one round of the roll call.
 enum RoundResult {
     /// This node is the founder, and all other nodes are waiting for it.
     Found,
     /// A member has sent this join token.
     Join(String),
+    /// A member has answered, and does not admit this node. The text says so.
+    Member(String),
     /// This node has to wait, for this reason.
     Wait(String),
     /// The node cannot continue until an operator has corrected the mistake that this message
@@ -72,7 +84,7 @@ pub(super) fn gather(
             return Ok(None);
         }
 
-        match call_roll(roll, &plan, &config, &room) {
+        match call_roll(roll, &plan, &config, &room, &mark_of(paths)) {
             RoundResult::Found => {
                 founder::found(paths, plan, cluster, Some(Invited::Listed(roll)))?;
                 return Ok(Some(StateOrigin::FirstStart));
@@ -88,6 +100,10 @@ pub(super) fn gather(
                     Err(failure) => room.report(&retry_reason(failure)?),
                 }
             }
+            RoundResult::Member(reason) => {
+                leave_mark(paths)?;
+                room.report_mistake(&reason);
+            }
             RoundResult::Wait(reason) => room.report(&reason),
             RoundResult::Mistake(reason) => room.report_mistake(&reason),
         }
@@ -97,12 +113,26 @@ pub(super) fn gather(
     Ok(Some(StateOrigin::Disk))
 }
 
+fn mark_of(paths: &Paths) -> PathBuf {
+    paths.state_dir.path.join(MET_CLUSTER)
+}
+
+fn leave_mark(paths: &Paths) -> Result<(), Failure> {
+    let mark = mark_of(paths);
+    if mark.exists() {
+        return Ok(());
+    }
+    StateDir::make(&paths.state_dir.path)?;
+    config_files::create(&mark, "This node has met a member of a cluster, and founds no other.\n")
+}
+
 /// Asks each other node once. No answer counts beyond its own round.
 fn call_roll(
     roll: &Roll,
     plan: &InitPlan,
     config: &Arc<ClientConfig>,
     room: &WaitingRoom,
+    mark: &Path,
 ) -> RoundResult {
     let sources = init::sources(&plan.settings);
     let founder = roll.peers.founder();
@@ -127,7 +157,7 @@ fn call_roll(
             | RollOutcome::OtherSecret
             | RollOutcome::Unreachable(_) => {}
         }
-        has_mistake |= is_configured_differently(&outcome);
+        has_mistake |= needs_operator(&outcome);
         obstacles.extend(obstacle(roll, peer, &outcome));
     }
 
@@ -135,7 +165,15 @@ fn call_roll(
     let obstacles = obstacles.join("; ");
     if let Some(member) = member {
         let way_back = way_back(node, member.as_str());
-        RoundResult::Mistake(format!("{obstacles}. No second cluster is created. {way_back}"))
+        RoundResult::Member(format!("{obstacles}. No second cluster is created. {way_back}"))
+    } else if mark.exists() {
+        RoundResult::Mistake(format!(
+            "it has no state, and has met a member of a cluster, so it founds no other. If its \
+             directory has changed, as with a relative --home in a new folder, restart each node \
+             with its former directory. To found a new cluster, without the old settings and terms, \
+             run: rm {}",
+            std::path::absolute(mark).unwrap_or_else(|_| mark.to_owned()).display()
+        ))
     } else if has_mistake {
         RoundResult::Mistake(obstacles)
     } else if !obstacles.is_empty() {
@@ -147,10 +185,14 @@ fn call_roll(
     }
 }
 
-/// Returns whether the peer was started with another secret, name or list than this node expects.
-fn is_configured_differently(outcome: &RollOutcome) -> bool {
+/// Returns whether the peer needs an operator, as if it has another secret, name or list.
+fn needs_operator(outcome: &RollOutcome) -> bool {
     match outcome {
         RollOutcome::OtherSecret | RollOutcome::OtherName(_) | RollOutcome::UnprovedMember => true,
+        RollOutcome::Proved {
+            attendance: Attendance::Waiting { has_met_member: true, .. },
+            ..
+        } => true,
         RollOutcome::Proved { has_same_list, .. } => !has_same_list,
         RollOutcome::Unreachable(_) => false,
     }
@@ -184,7 +226,10 @@ fn obstacle(roll: &Roll, peer: &ListedPeer, outcome: &RollOutcome) -> Option<Str
             Attendance::Waiting { .. } if !has_same_list => {
                 format!("has another list than {peers} (the order counts)")
             }
-            Attendance::Waiting { reaches_founder: false } if node == peers.founder() => {
+            Attendance::Waiting { has_met_member: true, .. } => {
+                "has met a member of a cluster, and founds no other: see its status".to_owned()
+            }
+            Attendance::Waiting { reaches_founder: false, .. } if node == peers.founder() => {
                 format!("has not reached {node} yet")
             }
             Attendance::Waiting { .. } => return None,

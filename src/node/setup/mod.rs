@@ -3,6 +3,7 @@
 
 pub(crate) mod first_start;
 pub mod founder;
+mod former_members;
 mod gathering;
 pub mod identity;
 pub mod init;

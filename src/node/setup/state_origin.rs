@@ -16,7 +16,7 @@ pub(crate) enum StateOrigin {
     FirstStart,
 }
 
-pub(super) fn has_state(paths: &Paths) -> Result<bool, Failure> {
+pub(crate) fn has_state(paths: &Paths) -> Result<bool, Failure> {
     let directory = &paths.state_dir.path;
     fs::exists(directory.join(STATE_FILE)).map_err(|error| {
         let what = format!("cannot look for a state in {}", directory.display());

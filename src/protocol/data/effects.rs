@@ -19,7 +19,7 @@ use crate::data::durable::{Document, Durable};
 use crate::data::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
 use crate::data::outlook::{KnownLoss, MasterPosition};
 use crate::data::types::{Moment, NodeId, Position, RequestId, Term, Words};
-use crate::data::undo::UndoReport;
+use crate::data::undo::{ExitScope, UndoReport};
 
 pub use crate::data::alarm::Alarm;
 pub use crate::data::edit::{EditOutcome, Rejection};
@@ -124,6 +124,9 @@ pub enum Input {
     /// The daemon is shutting down. The node hands over mastership if it has it, and then sets
     /// `Effects::left`.
     Leave,
+    /// The daemon is about to close its connections. If the node has not cleaned up, it sends a last
+    /// report (R309).
+    ExitUncleaned(ExitScope),
 }
 
 /// The requests of local clients.

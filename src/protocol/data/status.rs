@@ -115,8 +115,8 @@ pub struct PeerStatus {
     /// 0.7 report no cleanup state, so such a peer counts as `Done` as soon as those processes are
     /// dead.
     pub last_undo: Option<UndoState>,
-    /// Whether the peer reports that its disk has failed, so that it can neither clean up nor
-    /// become master (R290).
+    /// Whether the peer's last report says that its disk has failed, so that it can neither clean
+    /// up nor become master (R290).
     pub is_defunct: bool,
     /// The last term that the peer has given up as master, if this daemon process received the
     /// announcement. The value is kept when the peer becomes unreachable.

@@ -58,6 +58,15 @@ impl UndoState {
     }
 }
 
+/// What ends together with a daemon that exits.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum ExitScope {
+    /// The machine keeps running, and keeps whatever the daemon has not cleaned up.
+    Daemon,
+    /// The machine is shutting down.
+    Machine,
+}
+
 /// A node's report on its cleanup state and on its ability to fence other nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct UndoReport {

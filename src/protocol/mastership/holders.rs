@@ -9,8 +9,9 @@
 //!
 //! - It waits for every holder that is reachable (R220). A holder that cannot clean up because its
 //!   disk has failed counts as unreachable (R290).
+//! - It also waits for an unreachable holder whose last report was a failed stop (R309).
 //! - If the winner has a `fence` hook, it does not act while any other holder remains (R95).
-//! - Without such a hook, it acts despite an unreachable holder, and every node raises a warning.
+//! - Without such a hook, it acts despite any other unreachable holder, and every node raises a warning.
 //!
 //! | when | the master calls this function, and commits the result |
 //! |---|---|
@@ -69,15 +70,16 @@ const NO_TERM: Term = Term(0);
 /// | `suspects` | `take_over_to_fence` | the record is incomplete, and the last master is unknown |
 /// | `fence_due` | `take_over` | `has_fence` changes from true to false |
 /// | `awaited` | `note_awaited` | at every `Takeover::advance`, which replaces the whole set |
+/// | `failed` | `note_awaited` | a former holder reports a failed stop, or stops reporting it |
 /// | `storage` | `take_over`, `enter` | an entry lacks a storage id, or the master adds itself |
 /// | `confirmations` | `confirm` | an operator confirms; the number is never removed |
 ///
 /// `clear_by_reports`, `clear_fenced`, `confirm` and `end_term` remove entries. They all use
-/// `retain`, which also removes the node from `fence_due`, `awaited` and `storage`. In addition:
+/// `retain`, which also removes the node from the other fields. In addition:
 ///
 /// - A node leaves `suspects` when it is listed in `holders`.
 /// - A node leaves `fence_due` when it enters itself as master.
-/// - `take_over` empties `awaited` in a new term.
+/// - `take_over` empties `awaited` in a new term, and `enter` empties `failed`.
 ///
 /// `keep_up` and `take_over_to_fence` call `take_over`, which calls `clear_by_reports`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -111,6 +113,10 @@ pub struct HolderRecord {
     /// services (R220).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub awaited: BTreeSet<NodeId>,
+    /// The former masters whose last report was a failed stop, unless a master has acted since. The
+    /// winners of later terms wait for them too, even if they have not received that report (R309).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed: BTreeSet<NodeId>,
 }
 
 /// Whether a master sets up resources that outlive its lease, and therefore need a cleanup.
@@ -238,31 +244,43 @@ impl HolderRecord {
         !record.awaited.is_empty()
     }
 
-    /// Sets `awaited` to the former holders that are reachable and have not cleaned up (R220).
+    /// Sets `awaited` to the former holders that the winner must wait for (R220, R309).
     pub(crate) fn note_awaited(&mut self, reports: &HolderReports<'_>) {
-        self.awaited = self
-            .former()
-            .filter_map(|node| reports.peer(node))
-            .filter(|peer| self.must_await(peer, reports))
-            .map(|peer| peer.id.clone())
-            .collect();
+        self.failed = self.former_peers(reports, |peer| self.has_failed_last(peer));
+        self.awaited = self.former_peers(reports, |peer| self.must_await(peer, reports));
+    }
+
+    /// Returns the former holders among the peers for which `is_wanted` is true.
+    fn former_peers(
+        &self,
+        reports: &HolderReports<'_>,
+        is_wanted: impl Fn(&PeerStatus) -> bool,
+    ) -> BTreeSet<NodeId> {
+        let peers = self.former().filter_map(|node| reports.peer(node));
+        peers.filter(|peer| is_wanted(peer)).map(|peer| peer.id.clone()).collect()
+    }
+
+    /// Returns whether the former holder `peer` belongs into `failed`.
+    fn has_failed_last(&self, peer: &PeerStatus) -> bool {
+        let failed_term = peer.last_undo.and_then(UndoState::failed_term);
+        if peer.is_defunct {
+            return false;
+        }
+        if peer.is_heard {
+            return failed_term.is_some();
+        }
+
+        // A report about an earlier term is outdated. If a later master has acted beside this
+        // holder, a wait would only add an outage.
+        let is_about_last_master = |term| term >= self.complete_until && self.names(&peer.id, term);
+        self.failed.contains(&peer.id) || failed_term.is_some_and(is_about_last_master)
     }
 
     /// Returns whether the winner must wait for the former holder `peer` to clean up.
     fn must_await(&self, peer: &PeerStatus, reports: &HolderReports<'_>) -> bool {
         let status = reports.status;
-        // Waiting is pointless if the peer is unreachable, cannot clean up, or has already done so.
-        if !peer.is_heard || peer.is_defunct || peer.last_undo == Some(UndoState::Done) {
-            return false;
-        }
-
-        // Begin to wait for a peer only if it is clearly alive (R220). `is_heard` does not prove
-        // that, because a crashed master can still count as reachable when its successor is
-        // elected. So the peer's last message must be younger than half of the shortest promise. A
-        // peer that is already being waited for (`awaited`) is exempt.
-        let is_recent =
-            peer.last_heard.is_some_and(|age| age < status.timing.shortest_promise() / 2);
-        if !is_recent && !self.awaited.contains(&peer.id) {
+        let has_failed = self.failed.contains(&peer.id) && reports.keeps(Rule::FailedHolderAwaited);
+        if !has_failed && !self.may_still_clean_up(peer, status) {
             return false;
         }
 
@@ -274,6 +292,21 @@ impl HolderRecord {
         // During a maintenance that stops everything, the winner starts nothing, so it need not
         // wait.
         status.suspension.is_none() && reports.keeps(Rule::HeardHolderAwaited)
+    }
+
+    /// Returns whether the former holder `peer` is alive, and has a cleanup to finish.
+    fn may_still_clean_up(&self, peer: &PeerStatus, status: &Status) -> bool {
+        if !peer.is_heard || peer.is_defunct || peer.last_undo == Some(UndoState::Done) {
+            return false;
+        }
+
+        // Begin to wait for a peer only if it is clearly alive (R220). `is_heard` does not prove
+        // that, because a crashed master can still count as reachable when its successor is
+        // elected. So the peer's last message must be younger than half of the shortest promise. A
+        // peer that is already being waited for (`awaited`) is exempt.
+        let is_recent =
+            peer.last_heard.is_some_and(|age| age < status.timing.shortest_promise() / 2);
+        is_recent || self.awaited.contains(&peer.id)
     }
 
     /// Returns the former master to which the election winner must hand over. That node has failed
@@ -369,6 +402,7 @@ impl HolderRecord {
         self.add(master.clone(), self.term);
         self.storage.insert(master.clone(), storage);
         self.fence_due.remove(master);
+        self.failed.clear();
         self.complete_until = self.term;
     }
 
@@ -534,6 +568,7 @@ impl HolderRecord {
             |node: &NodeId| self.holders.contains_key(node) || self.suspects.contains_key(node);
         self.fence_due.retain(has_entry);
         self.awaited.retain(has_entry);
+        self.failed.retain(has_entry);
         self.storage.retain(|node, _| has_entry(node));
     }
 }

@@ -4,7 +4,8 @@
 //!
 //! | the former holder | with a `fence` hook | without one |
 //! |---|---|---|
-//! | is unreachable, or has a failed disk and cannot clean up (R290) | fence it | act, and warn |
+//! | is lost without a report, or has a failed disk (R290) | fence it | act, and warn |
+//! | is unreachable, and has last reported a failed stop (R309) | fence it | wait |
 //! | is reachable, and is still stopping | wait for a limited time, then fence it | wait |
 //! | is reachable, and its stop has failed | fence it; if that fails, hand over to it | hand over to it |
 //!
@@ -92,7 +93,7 @@ enum WinnerState {
     CannotFence,
     /// No fence is needed, but a maintenance has stopped all services (R77).
     Suspended,
-    /// No fence is needed, but a reachable former master has to clean up first (R220).
+    /// No fence is needed, but a former master has to clean up first (R220, R309).
     AwaitsCleanup,
     /// No node has to be fenced or waited for.
     Unhindered,
@@ -254,7 +255,6 @@ impl Takeover {
             None => record.keep_up(reports, CleanupNeed::None),
         }
 
-        // Set `record.awaited` to the former masters that are reachable and have not cleaned up.
         record.note_awaited(reports);
     }
 
@@ -293,7 +293,7 @@ impl Takeover {
 
         // With the setting `ignored_after`, the winner gives up on fencing after that many failed
         // runs of the hook. It gives up at once if the hook has no node to fence. In both cases, it
-        // first waits for any reachable former master to clean up (`awaited`, R220).
+        // first waits for the former masters in `awaited` to clean up (R220, R309).
         let may_give_up =
             hook.ignored_after.is_some_and(|runs| self.failed_runs >= runs || groups.is_empty());
         if may_give_up && record.awaited.is_empty() {

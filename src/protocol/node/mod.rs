@@ -230,6 +230,12 @@ impl Node {
                 self.leave(now);
             }
             Input::Restart => self.leave(now),
+            Input::ExitUncleaned(scope) => {
+                if self.state.undo.state.open_term().is_some() {
+                    self.state.departure.uncleaned_exit = Some(scope);
+                    self.announce_leave(now);
+                }
+            }
         }
     }
 

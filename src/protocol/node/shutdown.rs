@@ -49,7 +49,7 @@ impl Node {
 
     /// Notifies all peers that this node is leaving. Otherwise they would count it as reachable for
     /// `dead_after` after its exit.
-    fn announce_leave(&mut self, now: Moment) {
+    pub(super) fn announce_leave(&mut self, now: Moment) {
         for to in self.state.peer_names() {
             self.state.send_state_to(&to, now);
         }

@@ -182,7 +182,7 @@ fn peer(state: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         is_vote_ready: reachable.map(|peer| peer.presence.is_vote_ready),
         undo: reachable.and_then(|peer| peer.presence.undo).map(|report| report.state),
         last_undo: presence.map(last_undo),
-        is_defunct: reachable.is_some_and(|peer| peer.presence.is_defunct),
+        is_defunct: presence.is_some_and(|presence| presence.is_defunct),
         release: state.safety.releases.get(&member.id).copied(),
         is_healthy: reachable.map(|peer| peer.presence.is_healthy),
         freshness: reachable.and_then(|peer| peer.presence.freshness),

@@ -13,14 +13,17 @@
 //!
 //! ```text
 //! Due ──► Running ── `stop` fails ──► Paused ── pause ends, or corrected ──► Due
-//!            └── confirmed or corrected ──► Abandoned ── killed ──► Due
+//!            └── confirmed, corrected, or given less time ──► Abandoned ── killed ──► Due
 //! ```
 //!
 //! A confirmation or correction takes effect only on a step whose `stop` has failed at least once.
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
+use alloc::sync::Arc;
+
 use crate::data::backoff::restart_pause;
+use crate::data::time::as_ms;
 use crate::data::types::Moment;
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, RunId, StepFailure, StepOrder};
@@ -72,6 +75,9 @@ struct PendingStop {
     correction: Option<Step>,
     /// Whether an operator has confirmed that nothing is left of the step.
     is_confirmed: bool,
+    /// Whether this step's `stop` has had a turn of its own. A step that was stopped by force because
+    /// a later step used up the service's time has not.
+    has_had_turn: bool,
 }
 
 /// The state of the attempts to run the `stop` of one step.
@@ -95,7 +101,14 @@ impl Cleanup {
             failure: None,
             correction: None,
             is_confirmed: false,
+            has_had_turn: false,
         });
+    }
+
+    /// Adds a step whose `stop` was running when the time for stopping ran out.
+    pub(super) fn add_interrupted(&mut self, applied: AppliedStep) {
+        self.add(applied);
+        self.pending.last_mut().expect("a step was just added").has_had_turn = true;
     }
 
     /// Adds a step whose `stop` has just failed.
@@ -170,6 +183,18 @@ impl Cleanup {
         }
     }
 
+    /// Kills the running attempt, because the operator has lowered the service's `stop` time. The
+    /// attempt is then repeated with that time (R298).
+    pub(super) fn shorten(&mut self, round: &mut Round<'_>) {
+        for pending in &mut self.pending {
+            if let Attempt::Running(id) = pending.attempt {
+                round.effects.steps.push((id, StepOrder::Abandon));
+                pending.attempt = Attempt::Abandoned(id);
+                pending.has_had_turn = true;
+            }
+        }
+    }
+
     pub(super) fn next_wake(&self) -> Option<Moment> {
         self.retry_at
     }
@@ -201,7 +226,7 @@ impl Cleanup {
         if !is_running
             && let Some(next) = self.pending.iter_mut().rfind(|it| it.attempt == Attempt::Due)
         {
-            let id = round.begin_run(StepOrder::CleanUp(next.applied.clone()));
+            let id = round.begin_run(StepOrder::CleanUp(next.with_time_limit(definition)));
             next.attempt = Attempt::Running(id);
         }
 
@@ -243,6 +268,7 @@ impl Cleanup {
 
         pending.attempt = Attempt::Paused;
         pending.failure = Some(failure);
+        pending.has_had_turn = true;
         self.failures = self.failures.saturating_add(1);
     }
 }
@@ -254,6 +280,22 @@ impl PendingStop {
             Attempt::Running(id) | Attempt::Abandoned(id) => Some(id),
             Attempt::Due | Attempt::Paused => None,
         }
+    }
+
+    /// Returns the step with the time limit for its next attempt (R298).
+    ///
+    /// A step that has had its turn gets the `stop` time of the present service file, so that a
+    /// lowered time ends a command that hangs. Any other step keeps its time, because the operator
+    /// has lowered it to end a later step.
+    fn with_time_limit(&self, definition: Option<&Definition>) -> AppliedStep {
+        let mut applied = self.applied.clone();
+        if self.has_had_turn
+            && let Some(definition) = definition
+            && definition.steps(applied.context.role).contains(&applied.step)
+        {
+            Arc::make_mut(&mut applied.context).stop_ms = as_ms(definition.stop);
+        }
+        applied
     }
 
     /// Whether to give up running this step's `stop` (R138). This requires that an operator has

@@ -61,6 +61,8 @@ pub(super) struct Sequence {
     planned_end: Option<Moment>,
     /// The stop deadlines that were last passed to the running steps.
     limits: Option<Limits>,
+    /// The index of the last step that was ordered to stop before the time for that had run out.
+    last_in_turn: Option<usize>,
 }
 
 /// One execution of a step under a supervisor process.
@@ -185,6 +187,7 @@ impl Sequence {
             stop_by: None,
             planned_end: None,
             limits: None,
+            last_in_turn: None,
         }
     }
 
@@ -422,6 +425,10 @@ impl Sequence {
             self.respawn(limits, round);
         }
 
+        if self.is_stopping() && !round.now.may_have_reached(limits.until) {
+            self.last_in_turn = self.runs.iter().rposition(|run| !run.progress.has_ended);
+        }
+
         // Update the deadlines of all running steps. When stopping, order only the most recently
         // started one to stop, so that the steps stop in reverse order.
         let mut is_next_to_stop = self.is_stopping();
@@ -465,6 +472,8 @@ impl Sequence {
             // was cut short by a forced stop is retried at once.
             if was_planned && progress.has_run_stop {
                 cleanup.add_failed(applied.clone(), progress.failure.clone(), round);
+            } else if self.last_in_turn == Some(applied.index) {
+                cleanup.add_interrupted(applied.clone());
             } else {
                 cleanup.add(applied.clone());
             }

@@ -20,6 +20,7 @@
 use crate::data::fitness::Unfitness;
 use crate::data::outlook::ExitRule;
 use crate::data::types::{Moment, NodeId, Term};
+use crate::data::undo::ExitScope;
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
 use crate::state::liveness::Peer;
@@ -39,6 +40,8 @@ pub(crate) struct Departure {
     /// The last term whose end the daemon has recorded in the cluster's replicated state. It does
     /// so once this master has stopped, by updating the list of nodes that may have to clean up.
     pub(crate) recorded_end: Option<Term>,
+    /// Set when the daemon exits without having cleaned up (R309).
+    pub(crate) uncleaned_exit: Option<ExitScope>,
 }
 
 impl Departure {

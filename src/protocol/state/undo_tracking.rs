@@ -6,7 +6,7 @@
 use crate::data::effects::Alarm;
 use crate::data::message::PeerState;
 use crate::data::types::{Moment, NodeId};
-use crate::data::undo::{ReleasedTerm, UndoReport, UndoState};
+use crate::data::undo::{ExitScope, ReleasedTerm, UndoReport, UndoState};
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 
@@ -14,6 +14,19 @@ impl NodeState {
     /// Returns whether this node has finished cleaning up after its last mastership.
     pub(crate) fn is_undone(&self) -> bool {
         self.undo.state == UndoState::Done || !self.keeps(Rule::UndoReported)
+    }
+
+    /// Returns the cleanup state for the peers.
+    ///
+    /// The next master keeps waiting for a node whose last report is `Failed` (R309). A cleanup that
+    /// is unfinished when the daemon exits has failed, unless the machine shuts down and so finishes it.
+    pub(crate) fn undo_report(&self) -> UndoReport {
+        let state = match (self.departure.uncleaned_exit, self.undo.state.open_term()) {
+            (Some(ExitScope::Daemon), Some(term)) => UndoState::Failed(term),
+            (Some(ExitScope::Machine), Some(term)) => UndoState::Pending(term),
+            (None, _) | (_, None) => self.undo.state,
+        };
+        UndoReport { state, ..self.undo }
     }
 
     /// Returns whether this node can neither clean up nor lead, because its disk has failed (R290).

@@ -21,7 +21,7 @@ use crate::takeover::{FencePolicy, Takeover, TakeoverStep};
 use crate::tests::sim::configs::{Customs, name};
 use crate::tests::sim::guard::Hooks;
 use crate::types::{NodeId, StorageId, Term};
-use crate::undo::{UndoReport, UndoState};
+use crate::undo::{ExitScope, UndoReport, UndoState};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Hooks that clean up within about a second, and include a `fence` hook.
@@ -398,6 +398,76 @@ pub(crate) fn hear_a_stopping_holder(mut cluster: TestCluster) {
         matches!(next, TakeoverStep::Wait(_)),
         "P9 no winner acts beside a holder that it hears"
     );
+}
+
+/// R309
+#[test]
+fn a_winner_keeps_waiting_for_an_unreachable_holder_whose_stop_has_failed() {
+    lose_a_failed_holder(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn lose_a_failed_holder(mut cluster: TestCluster) {
+    let mut record = left_by_a(&mut cluster, UndoState::Failed);
+    lose_a(&mut cluster);
+    assert!(
+        matches!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Wait(_)),
+        "P9 no winner acts beside a stop that is known to have failed"
+    );
+
+    let policy = fence_policy(None);
+    let fence = next_step(&cluster, B, &mut record.clone(), FenceHook::Untried(&policy));
+    assert_eq!(fence, TakeoverStep::Fence(vec![vec![name(A)]]));
+
+    with_reports(&cluster, B, |reports| record.confirm(reports, &name(A)));
+    assert_eq!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Act);
+}
+
+fn lose_a(cluster: &mut TestCluster) {
+    cluster.crash(A);
+    cluster.run_for(cluster.status(B).timing.dead_after() + SECOND);
+}
+
+/// R309
+#[test]
+fn an_unfinished_stop_has_failed_if_only_the_daemon_exits() {
+    let states: [fn(Term) -> UndoState; 2] = [UndoState::Pending, UndoState::Failed];
+    for state in states {
+        for scope in [ExitScope::Daemon, ExitScope::Machine] {
+            let mut cluster = TestCluster::led_by_a(3);
+            let mut record = left_by_a(&mut cluster, state);
+            next_step(&cluster, B, &mut record, FenceHook::Absent);
+
+            cluster.world.feed(A, Input::ExitUncleaned(scope));
+            cluster.run_for(SECOND);
+            next_step(&cluster, B, &mut record, FenceHook::Absent);
+            lose_a(&mut cluster);
+
+            let next = next_step(&cluster, B, &mut record, FenceHook::Absent);
+            assert_eq!(next == TakeoverStep::Act, scope == ExitScope::Machine, "{scope:?}");
+        }
+    }
+}
+
+/// R309
+#[test]
+fn a_failed_stop_is_not_awaited_after_a_master_has_acted_beside_it() {
+    let mut cluster = TestCluster::led_by_a(3);
+    let mut record = left_by_a(&mut cluster, UndoState::Failed);
+    next_step(&cluster, B, &mut record, FenceHook::Absent);
+    record.enter(&name(B), cluster.status(B).storage);
+
+    lose_a(&mut cluster);
+    assert_eq!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Act);
+}
+
+/// R290, R309
+#[test]
+fn a_holder_with_a_failed_disk_is_not_awaited_when_it_is_unreachable_too() {
+    let mut cluster = TestCluster::led_by_a(3);
+    let mut record = left_by_a(&mut cluster, UndoState::Failed);
+    fail_disk(&mut cluster, A);
+    lose_a(&mut cluster);
+    assert_eq!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Act);
 }
 
 /// R220

@@ -93,6 +93,7 @@ impl StepRun {
             // call `setsid`, which would fail if it were the leader of its own group.
             group: exec::foreground(),
             needs_cgroup: false,
+            must_be_killable: true,
         })
     }
 

@@ -58,6 +58,19 @@ pub fn in_words(words: &[String]) -> Vec<String> {
     words.iter().enumerate().flat_map(secrets).collect()
 }
 
+/// Returns the `words` of a command with the secrets hidden that a name or a URL gives away. Short
+/// options are not judged, because to Docker `-p` and `-a` mean no credentials.
+pub(crate) fn without_named_secrets(words: &[String]) -> Vec<String> {
+    let hide = |(index, word): (usize, &String)| {
+        let previous = words[..index].last().map(String::as_str);
+        let long_option = previous.filter(|it| it.starts_with("--") && !word.starts_with('-'));
+        let secrets = texts_of(word, in_argument(long_option.as_slice(), word));
+        let secrets = secrets.into_iter().filter(|secret| !secret.is_empty());
+        secrets.fold(word.clone(), |word, secret| word.replace(&secret, HIDDEN))
+    };
+    words.iter().enumerate().map(hide).collect()
+}
+
 /// Returns the `output` of a program with the secrets from its `arguments` hidden. This also covers
 /// output that was truncated in the middle of a secret.
 pub fn without_arguments(output: &str, arguments: &[String]) -> String {

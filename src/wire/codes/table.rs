@@ -771,10 +771,6 @@ codes! {
             "A service failed when a node last ran it, and has not worked there since. That is \
              only a notice if the service then failed on the master too, and works again.",
             "Repair what quorate service test NAME shows there, then transfer mastership to it.";
-        EmptyArgument = "empty-argument":
-            "The command line of quorate serve has nothing after `--`, or a key with an empty \
-             value. A variable was probably not set.",
-            "Set the variable, or leave out the `--` or the key. Then restart that daemon.";
         StartWouldFail = "start-would-fail":
             "A node lacks a unit, program, file or user that the start of a service needs.",
             "Repair that on the node. The finding ends within seconds, without a reload.";

@@ -1,7 +1,7 @@
 //! Tests of `quorate maintenance on --stop` with real programs.
 
 use crate::support::polling::eventually;
-use crate::support::run_cluster::RunCluster;
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE};
 
 /// R77
 #[test]
@@ -9,8 +9,10 @@ fn maintenance_with_stop_succeeds_once_all_programs_are_dead_and_any_node_can_en
     let mut stage = RunCluster::of(3);
     let (master, _) = stage.cluster.await_settled();
     let names: Vec<_> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
-    let _runs: Vec<_> =
-        names.iter().map(|name| stage.start(name, &["--restart"], "stubborn")).collect();
+    let _runs: Vec<_> = names
+        .iter()
+        .map(|name| stage.start(name, &["--restart", SHORT_GRACE], "stubborn"))
+        .collect();
     let term = stage.await_term_after(0);
     let other = names.iter().find(|name| **name != master).unwrap();
 

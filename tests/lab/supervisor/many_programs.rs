@@ -9,13 +9,14 @@ use crate::support::command::{Running, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::load::await_room;
 use crate::support::polling::eventually;
-use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE, keeper_of};
 use crate::support::skipping::{NO_OOM_SCORE, skip};
 
 #[test]
 fn twenty_concurrent_programs_are_all_dead_when_their_node_gives_up_mastership() {
     let mut stage = RunCluster::of(1);
-    let mut clients: Vec<Running> = (0..20).map(|_| stage.start("alpha", &[], "loop")).collect();
+    let mut clients: Vec<Running> =
+        (0..20).map(|_| stage.start("alpha", &[SHORT_GRACE], "loop")).collect();
     eventually("twenty programs are running", || (stage.running_pids().len() >= 20).then_some(()));
 
     stage.cluster.stop("alpha");
@@ -90,7 +91,7 @@ fn all_begin(stage: &RunCluster, term: u64) -> bool {
 #[test]
 fn two_hundred_processes_in_separate_sessions_die_when_mastership_ends() {
     let mut stage = RunCluster::of(1);
-    let mut client = stage.start("alpha", &[], "scattered");
+    let mut client = stage.start("alpha", &[SHORT_GRACE], "scattered");
     eventually("two hundred processes are running", || {
         (stage.running_pids().len() > 200).then_some(())
     });

@@ -7,8 +7,10 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
-use quorate_system::procfs::{Process, children_of, status_value};
+use quorate_system::procfs::{self, Process, children_of, status_value};
+use rustix::fs::OFlags;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use super::without_cgroups::{kill_all, start, uncontained};
@@ -145,6 +147,35 @@ fn the_worker_of_a_program_on_the_command_line_dies_with_quorate() {
     stage.cluster.node("alpha").arguments = vec!["--".into(), wrapper, "waits".into()];
     stage.cluster.start();
     await_death(kill_daemon_and_runner(&mut stage));
+}
+
+/// F99
+#[test]
+fn a_worker_in_a_process_group_of_its_own_dies_with_quorate() {
+    for prefix in ["timeout 1h", "setsid -w"] {
+        let step = format!("{{command: [/bin/sh, -c, '{prefix} WRAPPER waits; exit']}}");
+        let Some(mut stage) = with_step(&step) else { return };
+        let group = procfs::group_of(await_worker(&stage)).unwrap();
+
+        let runner = child_of(stage.cluster.nodes[0].pid(), "service-runner");
+        let supervisor = keeper_of(runner).as_raw_pid();
+        eventually("the supervisor has seen the group", || {
+            // The shell's group and the worker's have two ends each.
+            let files = fs::read_dir(format!("/proc/{supervisor}/fdinfo")).unwrap().flatten();
+            let armed = files.filter(|file| has_async_flag(&file.path())).count();
+            (armed == 4).then_some(())
+        });
+
+        await_death(kill_daemon_and_runner(&mut stage));
+        await_death(group);
+    }
+}
+
+/// Returns whether the descriptor that `fdinfo` describes is an end of an armed kill switch.
+fn has_async_flag(fdinfo: &Path) -> bool {
+    let text = fs::read_to_string(fdinfo).unwrap_or_default();
+    let flags = text.lines().find_map(|line| line.strip_prefix("flags:"));
+    flags.is_some_and(|it| u32::from_str_radix(it.trim(), 8).unwrap() & OFlags::ASYNC.bits() != 0)
 }
 
 /// F99

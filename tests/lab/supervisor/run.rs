@@ -6,7 +6,7 @@ use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::command::Running;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
-use crate::support::run_cluster::RunCluster;
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE};
 
 #[test]
 fn a_stubborn_program_on_an_isolated_node_is_dead_before_the_next_master_acts() {
@@ -43,7 +43,8 @@ fn a_stubborn_program_is_dead_before_the_next_term_if_all_daemons_crash_and_rest
 #[test]
 fn two_programs_run_under_one_mastership_and_end_with_it() {
     let mut stage = RunCluster::of(1);
-    let mut both = [stage.start("alpha", &[], "stubborn"), stage.start("alpha", &[], "plain")];
+    let mut both =
+        [stage.start("alpha", &[SHORT_GRACE], "stubborn"), stage.start("alpha", &[], "plain")];
     eventually("three processes are running", || (stage.running_pids().len() >= 3).then_some(()));
 
     stage.cluster.stop("alpha");

@@ -13,7 +13,7 @@ use crate::lab::support::network::apart;
 use crate::support::command::{Outcome, Running, run};
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
-use crate::support::run_cluster::RunCluster;
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE};
 
 /// A Python script that runs a command in a new pseudo-terminal. The first argument is a
 /// comma-separated list of actions, and the other arguments are the command.
@@ -213,7 +213,7 @@ fn without_a_terminal_the_client_forwards_sigquit_and_is_not_suspended_by_sigtst
 
     // Second case: a client that has received SIGTSTP must still end its program when mastership
     // ends.
-    let mut client = stage.start("alpha", &[], "stubborn");
+    let mut client = stage.start("alpha", &[SHORT_GRACE], "stubborn");
     eventually("the program and its child are running", || {
         (stage.running_pids().len() >= 2).then_some(())
     });

@@ -22,7 +22,7 @@ use crate::support::cluster::report;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, make_executable, run};
 use crate::support::polling::eventually;
-use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE, keeper_of};
 use crate::support::skipping::skip;
 
 /// Returns a command prefix that starts a program without a cgroup2 mount. Skips the test and
@@ -98,7 +98,9 @@ fn a_program_whose_name_is_invalid_utf8_is_dead_before_the_next_master_acts() {
     let script = format!("{} & wait", worker.display());
     let _runs: Vec<_> = ["alpha", "bravo", "charlie"]
         .iter()
-        .map(|node| start(&stage, &prefix, node, &["--restart"], &["sh", "-c", &script]))
+        .map(|node| {
+            start(&stage, &prefix, node, &["--restart", SHORT_GRACE], &["sh", "-c", &script])
+        })
         .collect();
     let term = stage.await_term_after(0);
 

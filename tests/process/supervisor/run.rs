@@ -17,8 +17,10 @@ use std::path::Path;
 use rustix::process::{Signal, kill_process};
 
 use crate::support::cluster::{Cluster, acting};
-use crate::support::command::{QUORATE, Running, run};
+use crate::support::cluster_timing::STOP_MS;
+use crate::support::command::{QUORATE, Running, make_executable, run};
 use crate::support::growing_file::whole_lines;
+use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 
@@ -41,6 +43,39 @@ fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
         let to = if master == "alpha" { "bravo" } else { "alpha" };
         cluster.node(master).ask(&["transfer", to]).printed();
     });
+}
+
+/// R83
+#[test]
+fn a_planned_move_gives_a_program_more_time_than_a_lost_lease() {
+    let mut fixture = RunCluster::of(1);
+    let shared = fixture.shared();
+    let seconds = STOP_MS / 1000 + 2;
+    let script = format!(
+        "trap 'sleep {seconds}; echo 2 >> $0; exit' TERM; echo 1 >> $0; while :; do sleep 0.1; done"
+    );
+    let (prefix, line) =
+        fixture.line("alpha", &[], &["sh", "-c", &script, shared.to_str().unwrap()]);
+    let _client = Running::start(&prefix, line, File::create("/dev/null").unwrap());
+    fixture.await_term_after(0);
+
+    fixture.cluster.stop("alpha");
+    assert_eq!(fixture.terms(), [1, 2]);
+}
+
+/// R311
+#[test]
+fn docker_run_is_refused_as_a_program_but_not_as_a_job() {
+    let fixture = RunCluster::of(1);
+    let docker = fixture.cluster.place().join("docker");
+    fs::write(&docker, "#!/bin/sh\necho ran\n").unwrap();
+    make_executable(&docker);
+    let cmd = [docker.to_str().unwrap(), "run", "shop"];
+
+    for flags in [&[][..], &["--restart"], &["--while", "backup"]] {
+        fixture.run("alpha", flags, &cmd).refused(126, &["`docker run` hands", "service add"]);
+    }
+    assert_eq!(fixture.run("alpha", &ONE_SLOT, &cmd).printed(), "ran\n");
 }
 
 #[test]

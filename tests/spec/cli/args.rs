@@ -79,7 +79,7 @@ fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
     let plain_run = |program: &str| RunOptions {
         role: RunWhile::Master,
         timeout: WaitLimit::Endless,
-        grace: None,
+        grace: Duration::from_secs(90),
         stop_request: Default::default(),
         ending: Ending::Leave,
         containment: Containment::Preferred,
@@ -93,7 +93,7 @@ fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
 
     let all = RunOptions {
         timeout: WaitLimit::Limited(Duration::from_secs(5)),
-        grace: Some(Duration::from_secs(2)),
+        grace: Duration::from_secs(2),
         ending: Ending::Restart,
         ..plain_run("ls")
     };
@@ -105,6 +105,7 @@ fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
 
     let backup = RunOptions {
         role: RunWhile::Backup,
+        grace: Duration::from_secs(2),
         containment: Containment::Required,
         ..plain_run("ls")
     };

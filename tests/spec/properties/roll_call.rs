@@ -82,7 +82,7 @@ fn seeds() -> Vec<Vec<u8>> {
         b"a=10.0.0.1 QUORATE_SECRET=abc b=http://10.0.0.2/24".to_vec(),
         encode(&RollCall { proof, node: id("alpha"), list: Hash([9; 32]) }),
         encode(&RollAnswer::Unproved { is_member: true }),
-        proved(Attendance::Waiting { reaches_founder: false }),
+        proved(Attendance::Waiting { reaches_founder: false, has_met_member: false }),
         proved(Attendance::Member { cluster: "shop".into(), token: Some(SECRETS[4].into()) }),
     ]
 }

@@ -15,6 +15,8 @@ SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 CGROUPS = Path("/sys/fs/cgroup")
 # In place of an exit code: systemd ended a daemon that was stopped for longer than WatchdogSec.
 WATCHDOG = "watchdog"
+# A child of the program ignores SIGTERM, and would delay every planned move.
+GRACE = "--grace=500ms"
 
 
 def must(*words):
@@ -43,7 +45,7 @@ class Root:
     def start_run(self, node, program):
         """Returns the process of `quorate run`, or None if none can be started at present."""
         with open(node.home / "run.log", "ab") as log:
-            return lab.Process([*node.line("run", "--restart"), "--", *program], log)
+            return lab.Process([*node.line("run", "--restart", GRACE), "--", *program], log)
 
     def close(self):
         """Removes what the end of the namespaces does not."""
@@ -93,7 +95,7 @@ class Systemd(Root):
         node.daemon = self.start(node, "quorate", "log", f"ReadWritePaths={self.place}")
 
     def start_run(self, node, program):
-        line = " ".join(map(str, ["/usr/local/bin/quorate run --restart --", *program]))
+        line = " ".join(map(str, ["/usr/local/bin/quorate run --restart", GRACE, "--", *program]))
         return self.start(node, "run", "run.log", f"ExecStart=\nExecStart={line}")
 
     def start(self, node, name, log, settings):
@@ -221,7 +223,7 @@ class Container(Root):
         if not node.daemon.is_alive():
             return None
         line = ["runc", "exec", "--pid-file", node.home / "run.pid", container]
-        line += [node.program, "run", "--restart", *node.places, "--", *program]
+        line += [node.program, "run", "--restart", GRACE, *node.places, "--", *program]
         return Contained(line, node.home / "run.pid", node.home / "run.log")
 
     def close(self):

@@ -15,6 +15,11 @@ use crate::command::{
     CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
 };
 
+/// The default of `--grace`, which is also the default `stop` of a service.
+const GRACE_OF_MASTER: Duration = Duration::from_secs(90);
+/// The default of `--grace` with `--while backup`.
+const GRACE_OF_BACKUP: Duration = Duration::from_secs(2);
+
 pub(crate) const RUN: CommandSpec = CommandSpec {
     operand: Operand::Trailing("CMD"),
     flags: &[
@@ -36,13 +41,14 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
             When mastership ends, CMD and its descendants get a SIGTERM. All of them are\n\
             dead before another node can be master, even if this daemon is killed or\n\
             hangs. `stop` in cluster.yaml limits the time for stopping. In a transfer,\n\
-            failback or shutdown, the master keeps its lease for --grace.\n\n\
+            failback or shutdown, CMD has --grace (default 90s) instead.\n\n\
             --signal replaces SIGTERM with INT, QUIT, HUP, USR1, USR2 or WINCH, also when\n\
             this command forwards it. With --signal-to first, the descendants do not get\n\
             the signal, so that a pool of workers can finish its tasks.\n\n\
             CMD must stay in the foreground: when CMD ends, its remaining descendants are\n\
-            killed. Containers and services that another process starts for CMD are not\n\
-            stopped. The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
+            killed. Except with --once, a CMD that quorate could not end is refused, such\n\
+            as docker run, or sudo without root.\n\n\
+            The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
             _CLUSTER, _CLUSTER_ID, _MASTER, _ROLE, _LEASE_MS, _SOCKET and _VERSION. CMD\n\
             inherits your open files, as with env(1). Signals are forwarded to CMD, and a\n\
             second SIGTERM kills it. Ctrl-Z does not suspend CMD, and signals that\n\
@@ -63,7 +69,7 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
             for each slot. A slot is the minute, or the period of --per, in which cron ran\n\
             the entry, in UTC. The other nodes wait until CMD has started, and exit with\n\
             0. After --wait (default 10m) they report the slot as missed. A planned end of\n\
-            mastership lets CMD continue for --grace (default 90s). With --again, the\n\
+            mastership lets CMD continue for --grace. With --again, the\n\
             other nodes wait until CMD has ended, and the next master repeats an\n\
             interrupted run, twice at most. CMD also gets QUORATE_JOB and QUORATE_SLOT.\n\
             See `quorate job list`.\n\n\
@@ -79,7 +85,7 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
         DENIED,
         (124, "timed out waiting for mastership"),
         (125, "quorate failed, lost output, or found no required control group"),
-        (126, "CMD cannot be started"),
+        (126, "CMD cannot be started, or is refused"),
         (127, "CMD was not found"),
     ],
     examples: "quorate run --restart -- /usr/local/bin/worker\n\
@@ -133,7 +139,7 @@ pub struct RunOptions {
     pub timeout: WaitLimit,
     /// How long the program gets to stop before it is killed. The lease's deadline applies if it is
     /// earlier.
-    pub grace: Option<Duration>,
+    pub grace: Duration,
     pub stop_request: StopRequest,
     /// Whether to exit or to restart when the program exits or mastership ends.
     pub ending: Ending,
@@ -188,13 +194,15 @@ impl RunOptions {
             (false, false) if job.is_some() => WaitLimit::Limited(job::WAIT_DEFAULT),
             (false, false) => WaitLimit::Endless,
         };
-        let grace = match args.has("grace") {
-            true => Some(args.duration("grace", Duration::ZERO)?),
-            false => job.as_ref().map(|_| job::GRACE_DEFAULT),
-        };
 
         let role =
             args.choice("while", &[("master", RunWhile::Master), ("backup", RunWhile::Backup)])?;
+        let default_grace = match role {
+            RunWhile::Master => GRACE_OF_MASTER,
+            RunWhile::Backup => GRACE_OF_BACKUP,
+        };
+        let grace = args.duration("grace", default_grace)?;
+
         let containments = [("auto", Containment::Preferred), ("require", Containment::Required)];
         let containment = args.choice("contain", &containments)?;
         let ending = if args.has("restart") { Ending::Restart } else { Ending::Leave };

@@ -37,8 +37,6 @@ use crate::commands::jobs::CHANGE_LIMIT;
 
 /// The default of `--wait` for a job: how long to wait before reporting the slot as missed.
 pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(600);
-/// The default of `--grace` for a job.
-pub(super) const GRACE_DEFAULT: Duration = Duration::from_secs(90);
 /// The shortest slot that `--per` accepts.
 const PER_MIN: Duration = Duration::from_secs(1);
 /// The longest slot that `--per` accepts.
@@ -274,7 +272,7 @@ impl<'a> JobClient<'a> {
             self.handle_next_event(client, grant, send_at)?;
         }
 
-        let grace_ms = self.run.grace().map_or(0, as_ms);
+        let grace_ms = as_ms(self.run.options.grace);
         let step = JobStep::Claim { claim: self.claim.clone(), grace_ms };
         client.send(&Request::Job { step }).map_err(|_| Next::Reconnect)?;
 

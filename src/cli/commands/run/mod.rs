@@ -23,11 +23,12 @@ use log::Level;
 use quorate_protocol::backoff::RESTARTS;
 use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::types::Moment;
+use quorate_runner::main_program;
 use quorate_settings::paths::ResolvedPath;
 use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
 use quorate_supervisor::{exec, resume_timer};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::{journal, kill};
+use quorate_system::journal;
 use quorate_wire::control::{HandoverReport, Request, Response};
 use quorate_wire::environment;
 use quorate_wire::run_session::{GrantReport, RunWhile};
@@ -53,8 +54,6 @@ mod prestart;
 
 /// The interval between attempts to reach a daemon that is not running.
 const TRY_AGAIN: Duration = Duration::from_millis(250);
-/// The default time that a program gets to stop with `--while backup`.
-const GRACE_OF_BACKUP: Duration = Duration::from_secs(2);
 /// The error message for the case that this process and the daemon read different clocks. The
 /// deadlines that the daemon sends are then meaningless to this process.
 const OTHER_CLOCKS: &str = "this program and the daemon have different clocks (a time namespace?)";
@@ -69,6 +68,13 @@ enum Next {
 
 /// Runs the user's program as `options` specify, and returns the exit code of `quorate run`.
 fn run(options: &RunOptions, socket_path: &ResolvedPath) -> u8 {
+    let words: Vec<_> = options.cmd.iter().map(|word| word.display().to_string()).collect();
+    if options.job.is_none()
+        && let Err(refusal) = main_program::check_stoppable(&words)
+    {
+        return report_error(&refusal.message, exec::CANNOT_START);
+    }
+
     // On a terminal, the program joins the process group of this process, so that it can read
     // keyboard input.
     let group = if io::stdin().is_terminal() { exec::foreground() } else { None };
@@ -124,11 +130,6 @@ impl<'a> RunClient<'a> {
             );
         }
         if let Some(warning) = resume_timer::warning() {
-            print(Level::Warn, &warning);
-        }
-        if self.options.role == RunWhile::Master
-            && let Some(warning) = kill::warning_about(self.options.cmd[0].as_ref())
-        {
             print(Level::Warn, &warning);
         }
 
@@ -409,16 +410,6 @@ impl<'a> RunClient<'a> {
         print(Level::Info, &message);
     }
 
-    /// Returns how long the program may take to stop. `None` means that it has until the master's
-    /// lease ends. A program that runs on a backup (`--while backup`) has no lease, so its default
-    /// is `GRACE_OF_BACKUP`.
-    fn grace(&self) -> Option<Duration> {
-        match self.options.role {
-            RunWhile::Master => self.options.grace,
-            RunWhile::Backup => self.options.grace.or(Some(GRACE_OF_BACKUP)),
-        }
-    }
-
     /// Builds the supervisor's description of the program, including its environment variables.
     fn run_spec(&self, grant: &GrantReport) -> RunSpec {
         let left_ns = grant.span.until.boot_ns.saturating_sub(grant.at.boot_ns);
@@ -447,11 +438,12 @@ impl<'a> RunClient<'a> {
         RunSpec {
             cmd: self.options.cmd.clone(),
             environment: environment.collect(),
-            grace: self.grace(),
+            grace: Some(self.options.grace),
             stop_request: self.options.stop_request,
             planned_exit_after: PLANNED_EXIT_AFTER,
             group: self.group,
             needs_cgroup: self.options.containment == Containment::Required,
+            must_be_killable: self.options.job.is_none(),
         }
     }
 }

@@ -215,7 +215,8 @@ impl WaitingNode {
 
         let key = pin_of(&session.handshake(deadline).ok()?).ok()?;
         let reaches_founder = *lock(&self.founder_key) == Some(key);
-        let respondent = Respondent::Waiting { roll: &self.roll, reaches_founder };
+        let has_met_member = super::mark_of(&self.paths).exists();
+        let respondent = Respondent::Waiting { roll: &self.roll, reaches_founder, has_met_member };
         roll_call::answer(session, &respondent, deadline).ok()
     }
 }

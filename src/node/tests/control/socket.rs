@@ -49,7 +49,6 @@ pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocke
         NodeHealth::new(&settings, move |fitness| sink.deliver(Input::Condition(fitness)));
     let doctor_facts = DoctorFacts {
         is_http_taken: false,
-        empty_argument: None,
         downtime: None,
         listens: "127.0.0.1:9901".to_owned(),
         writing: Arc::default(),

@@ -75,7 +75,10 @@ fn a_client_believes_only_a_server_that_proves_the_secret_in_this_session() {
                     proof: proof(made, &roll, [Prover::Server, Prover::Client], &session),
                     node: roll.node.clone(),
                     has_same_list: true,
-                    attendance: Attendance::Waiting { reaches_founder: true },
+                    attendance: Attendance::Waiting {
+                        reaches_founder: true,
+                        has_met_member: false,
+                    },
                 };
                 session.answer_query(&answer, deadline()).unwrap();
             });

@@ -478,7 +478,7 @@ impl ServiceRun {
 
     /// Applies the content of the service file, which is `None` if the file was deleted. Parts of
     /// the service that have not changed keep running.
-    pub(super) fn define(&mut self, new: Option<Definition>, round: &Round<'_>) {
+    pub(super) fn define(&mut self, new: Option<Definition>, round: &mut Round<'_>) {
         if self.definition.as_deref() == new.as_ref() {
             return;
         }
@@ -496,11 +496,15 @@ impl ServiceRun {
         if self.failed_run.as_ref().is_some_and(|run| run.digest != new.digest) {
             self.failed_run = None;
         }
+        let is_stop_lowered = old.as_ref().is_some_and(|old| new.stop < old.stop);
         if let Some(sequence) = &mut self.sequence {
             sequence.adopt_stop_time(&new);
-            if old.as_ref().is_some_and(|old| new.stop < old.stop) {
+            if is_stop_lowered {
                 sequence.shorten_stop(new.stop, round.now);
             }
+        }
+        if is_stop_lowered {
+            self.cleanup.shorten(round);
         }
         if let Some(old) = &old {
             self.cleanup.note_change(old, &new);

@@ -199,7 +199,7 @@ impl NodeState {
     fn written_position(&self, now: Moment) -> Option<u64> {
         // Without a command and a limit, the known position may be a relic of an earlier setup.
         let is_known_relevant = self.sampler.has_command || self.lag_limit().is_some();
-        let known = self.last_master.known.as_ref().filter(|_| is_known_relevant);
+        let known = if is_known_relevant { self.last_master.known.as_ref() } else { None };
         let own = self.freshness().or(known.map(|last| last.value));
         // This master's own data position (`own`) is up to date while its services run. After they
         // have stopped, `own` is up to date only if the master has measured it again for the

@@ -312,6 +312,7 @@ pub(crate) const SCRIPTS: &[Script] = &[
         holders::lose_a_holder_before_its_report,
     ),
     script(Rule::ConfirmedMasterStays, Cast::Lan, "confirmed_master", holders::confirm_the_master),
+    script(Rule::FailedHolderAwaited, Cast::Lan, "lost_failure", holders::lose_a_failed_holder),
     script(Rule::HeardHolderAwaited, Cast::Lan, "heard_holder", holders::hear_a_stopping_holder),
     script(Rule::FailedHolderLeads, Cast::Lan, "failed_holder", holders::hear_a_failed_holder),
     script(Rule::NoMoveBesideHolder, Cast::Lan, "beside_holder", holders::transfer_beside_a_holder),

@@ -22,8 +22,8 @@ use rustix::io::Errno;
 
 use super::{READING, absolute, is_mount_root};
 use crate::trusted_path::{
-    LINKS_MAX, Owners, WRITABLE_BY_GROUP, WRITABLE_BY_OTHERS, check_entry, has_private_group,
-    rejection, reversed_components,
+    LINKS_MAX, Owners, STICKY, WRITABLE_BY_GROUP, WRITABLE_BY_OTHERS, check_entry,
+    has_private_group, rejection, reversed_components,
 };
 
 /// A path without symbolic links, together with its open directory. Renaming a directory on the
@@ -48,10 +48,10 @@ struct Entry {
 /// The accounts that can replace the entries in the top directory of a volume.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum TopWriters {
-    /// Only the top's owner, root's group, or the owner of each entry.
+    /// Only the top's owner, or root's group.
     Owner,
-    /// A group, on a volume that is itself a directory for secrets. That group supplies the files,
-    /// but may not add links.
+    /// All users on a sticky top, or a group on a volume that is itself a directory for secrets. They
+    /// may supply files, but no links.
     Suppliers,
     Others,
 }
@@ -151,7 +151,8 @@ impl TopWriters {
         let is_shared = meta.mode() & (WRITABLE_BY_GROUP | WRITABLE_BY_OTHERS) != 0
             && check_entry(path, meta, owners, is_private).is_err();
         if !is_shared {
-            return Self::Owner;
+            let is_open = meta.mode() & STICKY != 0 && meta.mode() & WRITABLE_BY_OTHERS != 0;
+            return if is_open { Self::Suppliers } else { Self::Owner };
         }
 
         let is_for_secrets = directories.iter().any(|directory| directory == path);

@@ -62,36 +62,6 @@ fn a_good_a_crashing_and_a_repaired_release_cause_one_alert_and_one_recovery() {
     shop.await_alerts(&["down", "up"]);
 }
 
-/// R302
-#[test]
-fn a_deploy_with_an_empty_variable_causes_one_warning_which_ends_with_the_repair() {
-    let mut scene = ServiceCluster::new();
-    let master = scene.start_with_program(&["--", "STEP", "first", "stay"]);
-    let shop = Shop::with_webhook(scene.node(master), |_| "watch: {nodes: 10s}\n".to_owned());
-    let order = [(master + 1) % 3, (master + 2) % 3, master];
-
-    scene.deploy(order[0], &["--"]);
-    let alerts = shop.await_alerts(&["down"]);
-    let (_, alert) = &alerts[0];
-    assert!(alert.to_string().contains("leave out the `--`"), "{alert}");
-
-    // The warning outlasts the service, which ends with the last restart.
-    for index in &order[1..] {
-        scene.cluster.await_settled();
-        scene.deploy(*index, &["--"]);
-    }
-    let (name, _) = scene.cluster.await_settled();
-    scene.cluster.let_run_for(&name, 25_000);
-    assert_eq!(scene.status(master).unwrap().services, []);
-    shop.await_alerts(&["down"]);
-
-    for index in order {
-        scene.deploy(index, &["--", "STEP", "repaired", "stay"]);
-        scene.cluster.await_settled();
-    }
-    shop.await_alerts(&["down", "up"]);
-}
-
 /// Runs `program` as process 1 of a container that has no shell, with `sleep` as CMD. Checks that a
 /// killed CMD is started again, and that SIGTERM ends the container in order.
 pub(crate) fn assert_works_as_process_1(program: &Path) {

@@ -215,6 +215,26 @@ fn another_account_cannot_supply_a_service_file_or_a_node_yaml_on_such_a_volume(
     assert!(output.ends_with("exit code 77\n"), "{output}");
 }
 
+/// R303
+#[test]
+fn another_account_cannot_supply_a_node_yaml_below_a_sticky_directory() {
+    let Some(place) = place() else { return };
+    let script = r#"
+        mkdir volume; mount -t tmpfs -o mode=1777 none volume; mkdir -m 1777 folder; who=anna
+        for home in volume folder; do
+            echo "{id: a, health: {command: [/bin/touch, $PWD/$home/ran]}}" | as eve tee $home/node.yaml >/dev/null
+            serve 2>&1 || echo "exit code $?"
+            test ! -e $home/ran
+
+            chown anna $home/node.yaml
+            serve 2>/dev/null & await test -e $home/ran; stop
+        done
+    "#;
+    let Some(output) = play(&place, script) else { return };
+    assert_eq!(output.matches("names programs, but belongs to user 4712").count(), 2, "{output}");
+    assert_eq!(output.matches("exit code 77").count(), 2, "{output}");
+}
+
 #[test]
 fn a_volume_that_the_user_cannot_use_is_refused_with_the_cause() {
     let Some(place) = place() else { return };

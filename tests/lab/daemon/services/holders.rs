@@ -46,6 +46,30 @@ fn a_lost_master_causes_a_warning_only_if_its_service_has_a_stop_command() {
     }
 }
 
+/// R309
+#[test]
+fn a_master_whose_daemon_exits_after_a_failed_stop_is_awaited_until_it_has_cleaned_up() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(WITH_STOP);
+    let name = scene.name(old).to_owned();
+    fs::write(scene.file("steps"), "").unwrap();
+
+    let fault = format!("fail-{name}-a-stop");
+    scene.order(&fault);
+    scene.cluster.node(&name).end(Signal::TERM);
+    let finding = eventually("the winner waits for the unreachable node", || {
+        let status = scene.status((old + 1) % 3)?;
+        status.findings.into_iter().find(|it| it.advice.starts_with("start quorate on"))
+    });
+    assert!(finding.advice.contains(&format!("quorate fence-confirm {name}")), "{finding:?}");
+    let steps = whole_lines(scene.file("steps")).unwrap();
+    assert!(!steps.contains("a start"), "{steps}");
+
+    fs::remove_file(scene.file(&fault)).unwrap();
+    scene.cluster.node(&name).start();
+    assert_eq!(await_nodes_that_start(&scene).len(), 1);
+}
+
 /// R171
 #[test]
 fn a_crashed_daemon_is_not_fenced_while_its_runner_repeats_a_slow_stop() {

@@ -18,7 +18,7 @@ const NODE: &str = r#"
     }
     list() {
         kill $(cat volume/state/lock); wait $!
-        echo "secrets: [$1]" >> volume/node.yaml
+        sed -i /^secrets:/d volume/node.yaml; echo "secrets: [$1]" >> volume/node.yaml
         serve & await q is-master
     }
 "#;
@@ -44,6 +44,9 @@ fn another_account_can_neither_supply_nor_redirect_a_secret_file() {
 
         ln -s volume named; as eve ln -s state/keys/node.key volume/token; list $PWD/named
         send named/token
+
+        chmod 1777 volume; as eve ln -s state/keys volume/planted; list $PWD/volume/planted
+        send volume/planted/node.key
     "#;
     let Some(lines) = sent_lines(script) else { return };
     let expected = [
@@ -52,6 +55,7 @@ fn another_account_can_neither_supply_nor_redirect_a_secret_file() {
         "volume/secrets belongs to user 4712",
         "volume/secrets/token can be changed by all users",
         "volume/token belongs to user 4712",
+        "volume/planted belongs to user 4712",
     ];
     assert_eq!(lines.len(), expected.len(), "{lines:#?}");
     for (line, part) in lines.iter().zip(expected) {

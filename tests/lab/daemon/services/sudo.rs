@@ -5,14 +5,17 @@ use super::directories::{place, play};
 use crate::lab::support::network::require;
 
 /// Lets anna use sudo. The `worker` writes its pid to a file that is named after its first
-/// argument, and ignores SIGTERM if its second argument is `stubborn`. `found ARGUMENT...` starts
-/// three nodes, of which `a` is master, with a contact.
+/// argument, and ignores SIGTERM if its second argument is `stubborn`. `script` runs its arguments
+/// under sudo, and `orphan` lets sudo exit. `found ARGUMENT...` starts three nodes, of which `a` is
+/// master, with a contact.
 const SETUP: &str = r#"
     printf 'Defaults !fqdn, !syslog, !pam_session, !pam_acct_mgmt\nanna ALL=(ALL) NOPASSWD: ALL\n' > sudoers
     chmod 440 sudoers; mount --bind sudoers /etc/sudoers; mount -t tmpfs -o mode=755 none /run
     umask 022; install -d -o anna -g anna work; cd work; who=anna home=a
     printf '#!/bin/sh\n[ $2 != stubborn ] || trap "" TERM\necho $$ > $1.pid\n' > worker
     echo 'while :; do sleep 0.2; done' >> worker; chmod 755 worker; worker=$PWD/worker
+    printf '#!/bin/sh\nexec sudo "$@"\n' > script
+    printf '#!/bin/sh\nsudo setsid -f "$@"; exec sleep 600\n' > orphan; chmod 755 script orphan
 
     at() { node=$1; shift; as anna quorate --home $node "$@"; }
     start() {
@@ -36,8 +39,6 @@ const SETUP: &str = r#"
     }
 "#;
 
-const WARNING: &str = "without root, quorate may not kill what";
-
 fn play_with_sudo(script: &str) -> Option<String> {
     require(&["sudo"])?;
     play(&place()?, &format!("{SETUP}{script}"))
@@ -55,14 +56,15 @@ fn assert_alert_and_recovery(received: &str) {
 #[test]
 fn a_program_that_outlives_its_daemon_causes_an_alert_about_a_second_copy() {
     let script = r#"
-        found stop=1s -- sudo $worker NODE stubborn --password=secret
+        found stop=1s -- sleep 600
+        q service add other "run.command=[$PWD/orphan, $worker, a, stubborn, --password=secret]" stop=1s >/dev/null
         await test -s a.pid
 
         kill $(cat a/state/lock)
         await grep 'second copy' received; await grep 'INFO.* stopped$' a.log
         await shows c 'a is down'; shows c 'second copy'; assert_hidden
 
-        kill -9 $(cat a.pid); start a stop=1s -- sudo $worker a stubborn --password=secret
+        kill -9 $(cat a.pid); rm -r a/services; start a stop=1s -- sleep 600
         await grep '"state":"up"' received; cat received
     "#;
     let Some(received) = play_with_sudo(script) else { return };
@@ -74,7 +76,7 @@ fn a_program_that_outlives_its_daemon_causes_an_alert_about_a_second_copy() {
 fn a_program_of_run_that_outlives_a_standby_causes_an_alert_about_a_second_copy() {
     let script = r#"
         found
-        q run --grace 1s -- sudo $worker a stubborn --password=secret 2> run.log &
+        q run --grace 1s -- ./orphan $worker a stubborn --password=secret 2> run.log &
         await test -s a.pid
 
         q standby a >/dev/null 2>&1 &
@@ -90,35 +92,71 @@ fn a_program_of_run_that_outlives_a_standby_causes_an_alert_about_a_second_copy(
 #[test]
 fn a_program_that_exits_in_time_or_is_killed_causes_no_alert() {
     let script = r#"
-        found -- sudo $worker NODE obedient
+        found -- $worker NODE obedient
+        q run -- ./script $worker sudo stubborn 2> sudo.log &
         q run --grace 1s -- $worker own stubborn 2> run.log &
-        await test -s a.pid; await test -s own.pid
+        await test -s a.pid; await test -s own.pid; await test -s sudo.pid
 
         q transfer b >/dev/null
         await test -s b.pid; await at b wait --for failover
+        test ! -e /proc/$(cat sudo.pid)
         cat received; grep 'cannot kill' a.log || true
     "#;
     let Some(output) = play_with_sudo(script) else { return };
     assert_eq!(output, "");
 }
 
+/// R310
 #[test]
-fn sudo_doas_and_su_cause_a_warning_unless_quorate_runs_as_root() {
+fn sudo_doas_and_su_are_refused_without_root_except_for_a_job() {
     let script = r#"
         mkdir bin; for name in sudo doas su sudoku; do printf '#!/bin/sh\nexec sleep ${1:-600}\n' > bin/$name; done
         chmod 755 bin/*; PATH=$PWD/bin:$PATH
-        for who in anna root; do
-            home=/run/$who; install -d -o $who $home; user=; [ $who = anna ] || user=run.user=anna
-            serve -- sudo 2> $who.log & await runs main
-            q service add other run.command=$PWD/bin/doas $user 2>&1 | tr -s ' \n' ' '; echo
-            await runs other
-            q run -- su 0 2>&1; q run --once job -- $PWD/bin/sudo 0 2>&1; q run -- sudoku 0 2>&1
-            stop; cat $who.log; echo "end of $who"
-        done
+        try() { "$@" > output 2>&1 && echo ran || grep -o 'may not kill what [a-z]*' output | uniq; }
+
+        home=/run/anna; install -d -o anna $home
+        try serve -- sudo
+        serve 2>/dev/null & await q is-master
+        try q service add other run.command=$PWD/bin/doas
+        try q run -- su 0; try q run --once job -- sudo 0; try q run -- sudoku 0
+        stop
+
+        install -d -o anna $home/services; echo "run: {command: [$PWD/bin/su]}" > $home/services/old.yaml
+        chown anna $home/services/old.yaml
+        try q config check; try quorate --home $home config check
+        serve 2> log & await grep 'may not kill what su' log; stop
+
+        who=root home=/run/root
+        serve -- sudo 2>/dev/null & await runs main
+        try q service add other run.command=$PWD/bin/doas run.user=anna
+        try q run -- su 0; try q config check
+        stop
     "#;
     let Some(output) = play_with_sudo(script) else { return };
-    let (of_user, of_root) = output.split_once("end of anna").unwrap();
-    let warned = of_user.split(WARNING).skip(1).filter_map(|rest| rest.split_whitespace().next());
-    assert_eq!(warned.collect::<Vec<_>>(), ["doas", "su", "sudo", "sudo", "doas"], "{of_user}");
-    assert!(!of_root.contains(WARNING), "{of_root}");
+    let results: Vec<_> = output.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+    assert_eq!(results, ["sudo", "doas", "su", "ran", "ran", "su", "su", "ran", "ran", "ran"]);
+}
+
+/// R310
+#[test]
+fn a_program_that_keeps_a_process_under_sudo_fails_but_a_job_and_short_uses_do_not() {
+    let script = r#"
+        serve 2> log & await q is-master
+        cp /bin/sleep exim4
+        q service add short "run.command=[/bin/sh, -c, 'while sudo sleep 2; do :; done']" >/dev/null
+        q service add mail "run.command=[$PWD/orphan, $PWD/exim4, '600']" >/dev/null
+        q run --once job -- sudo sleep 15 & job=$!
+
+        q run -- ./script $worker run stubborn 2>&1 || echo "exit code $?"
+        test ! -e /proc/$(cat run.pid)
+        wait $job; runs short; runs mail; test $(grep -c 'has failed' log) = 0
+
+        q service add long "run.command=[$PWD/script, $worker, long, stubborn]" >/dev/null
+        await test -s long.pid; first=$(cat long.pid)
+        await grep 'may not kill its process [0-9]* (worker)' log
+        await test ! -e /proc/$first
+    "#;
+    let Some(output) = play_with_sudo(script) else { return };
+    assert!(output.contains("(worker), which belongs to another user: remove sudo"), "{output}");
+    assert!(output.ends_with("exit code 125\n"), "{output}");
 }

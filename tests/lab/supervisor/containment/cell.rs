@@ -41,7 +41,7 @@ use crate::support::command::{Running, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::{child_of, eventually, mentions, pids};
-use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE, keeper_of};
 use crate::support::skipping::skip;
 
 /// quorate's default timing. The test uses it because the restart delays in the shipped service
@@ -216,7 +216,7 @@ impl Cell {
     /// Starts `quorate run` with `program` on the node at `index`.
     fn start_client(&self, index: usize, program: &str) -> Running {
         let node = &self.stage.cluster.nodes[index];
-        let (mut prefix, mut line) = self.stage.line(&node.name, &["--restart"], &[]);
+        let (mut prefix, mut line) = self.stage.line(&node.name, &["--restart", SHORT_GRACE], &[]);
         line.extend(prepare_program(node, Starter::Client, &[program]));
 
         // A client must run in the same PID namespace as its daemon, so enter that namespace if the

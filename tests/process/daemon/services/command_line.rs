@@ -1,15 +1,15 @@
 //! Tests of `quorate serve [KEY=VALUE...] -- CMD`, which runs CMD as the service `main`.
 
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
 use quorate_system::procfs::{Process, children_of};
-use quorate_wire::codes::Code;
 use quorate_wire::services::{ServiceProblem, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ServiceCluster, is_ready};
+use crate::support::cluster::Cluster;
 use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::{Outcome, Running, make_executable};
 use crate::support::growing_file::whole_lines;
@@ -205,6 +205,9 @@ fn a_mistake_in_the_command_line_is_refused_before_a_cluster_is_founded() {
     refused(&["--", unexecutable.to_str().unwrap()], 77, &["notes is not executable"]);
     refused(&["stop=soon", "--", "true"], 2, &["`stop`", "not a duration"]);
     refused(&["stop=1m", "--"], 2, &["nothing follows `--`"]);
+    refused(&["--"], 2, &["nothing follows `--`", "leave out the `--`"]);
+    refused(&["address=", "--", "true"], 2, &["a value is missing in `address=`"]);
+    refused(&["--", "env", "docker", "run", "shop"], 78, &["`docker run` hands", "service add"]);
     refused(&["./worker"], 2, &["a program comes after `--`"]);
 
     node.arguments = vec!["--".to_owned(), "true".to_owned()];
@@ -217,43 +220,71 @@ fn a_mistake_in_the_command_line_is_refused_before_a_cluster_is_founded() {
     assert!(!node.state().exists());
 }
 
-/// Waits until the status of the node `index` has exactly the warnings about empty arguments on
-/// `nodes`, and returns their messages.
-fn await_empty_arguments(scene: &ServiceCluster, index: usize, nodes: &[usize]) -> Vec<String> {
-    eventually("the empty arguments are reported", || {
-        let mut findings = scene.status(index)?.findings;
-        findings.retain(|it| it.needs_action() && it.cause.is_none());
-        let is_reported = |node: &usize| {
-            findings.iter().any(|it| it.is(Code::EmptyArgument) && it.is_on(scene.name(*node)))
-        };
-        let is_expected = findings.len() == nodes.len() && nodes.iter().all(is_reported);
-        is_expected.then(|| findings.into_iter().map(|it| it.message).collect())
-    })
-}
-
 /// R302
 #[test]
-fn an_empty_argument_is_a_warning_on_a_voter_and_keeps_no_node_from_taking_over() {
+fn an_empty_argument_is_refused_on_a_voter_but_not_on_a_witness() {
     let mut scene = ServiceCluster::new();
     let master = scene.start_with_program(&STAYS);
     let follower = (master + 1) % 3;
     let name = scene.name(follower).to_owned();
+    let lines: [(&[&str], &str); 2] = [
+        (&["address=", "--", "STEP", "m", "stay"], "a value is missing in `address=`"),
+        (&["--"], "nothing follows `--`"),
+    ];
 
-    scene.deploy(follower, &["address=", "--", "STEP", "m", "stay"]);
-    let messages = await_empty_arguments(&scene, master, &[follower]);
-    assert!(messages[0].ends_with("a value is missing in `address=`"), "{messages:?}");
-    eventually("the log has the warning", || {
-        scene.node(follower).log().contains("leave out that key").then_some(())
-    });
-    assert_eq!(scene.await_main(), master);
+    scene.cluster.stop(&name);
+    for (line, message) in lines {
+        scene.set_arguments(follower, line);
+        scene.node(follower).fail_to_start().refused(2, &[message, "set the variable"]);
+    }
 
-    scene.deploy(follower, &["--"]);
-    let messages = await_empty_arguments(&scene, master, &[follower]);
-    assert!(messages[0].contains("nothing follows `--`"), "{messages:?}");
-
+    scene.set_arguments(follower, &STAYS);
+    scene.cluster.node(&name).start();
+    scene.cluster.await_settled();
+    let master = scene.await_main();
     ask(&scene, master, &format!("node set {name} role=witness")).printed();
-    await_empty_arguments(&scene, follower, &[]);
-    await_empty_arguments(&scene, master, &[]);
+    eventually("the node knows that it is a witness", || {
+        (!scene.status(follower)?.may_lead()).then_some(())
+    });
+    for (line, _) in lines {
+        scene.deploy(follower, line);
+        scene.cluster.await_settled();
+    }
+}
+
+#[test]
+fn a_restart_runs_the_new_release_although_the_daemon_was_started_inside_the_link() {
+    for line in [&["--", "./app"][..], &["--", "sh", "app"]] {
+        let mut cluster = Cluster::unfounded(1);
+        let place = cluster.place().to_owned();
+        for release in ["v1", "v2"] {
+            let app = place.join(release).join("app");
+            fs::create_dir(place.join(release)).unwrap();
+            fs::write(&app, format!("#!/bin/sh\necho {release} >> ../ran\nexec sleep 600\n"))
+                .unwrap();
+            make_executable(&app);
+        }
+        let current = place.join("current");
+        symlink("v1", &current).unwrap();
+
+        let node = &mut cluster.nodes[0];
+        let enter = format!("cd {current:?} && exec \"$@\"");
+        node.prefix = ["sh", "-c", &enter, "sh"].map(str::to_owned).to_vec();
+        node.arguments =
+            ["--cluster", "shop"].iter().chain(line).map(|it| it.to_string()).collect();
+        node.start();
+        let await_runs = |expected: &str| {
+            eventually(expected, || {
+                (whole_lines(place.join("ran")).ok()? == expected).then_some(())
+            });
+        };
+        await_runs("v1\n");
+
+        fs::remove_file(&current).unwrap();
+        symlink("v2", &current).unwrap();
+        node.ask(&["service", "restart", "main"]).printed();
+        await_runs("v1\nv2\n");
+    }
 }
 
 #[test]

@@ -208,3 +208,15 @@ esac
     let starts = |index| fs::read(scene.file(&format!("server-{}.starts", scene.name(index))));
     assert!((0..3).any(|index| starts(index).unwrap().len() > 1), "no steps ran again");
 }
+
+#[test]
+fn config_check_names_every_service_file_that_the_runner_would_refuse() {
+    let scene = ServiceCluster::new();
+    scene.define(0, "sound", "run: {command: [/bin/sleep, '600']}");
+    assert!(scene.node(0).ask(&["config", "check"]).printed().contains("sound.yaml: valid"));
+
+    scene.define(0, "shop", "run: {command: [/usr/bin/docker, run, shop]}");
+    scene.define(0, "web", "run: {command: [/usr/bin/systemctl, start, nginx]}");
+    let expected = ["shop.yaml:1", "docker run", "web.yaml:1", r#"{unit: "nginx"}"#];
+    scene.node(0).ask(&["config", "check"]).refused(78, &expected);
+}

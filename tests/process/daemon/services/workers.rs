@@ -204,6 +204,76 @@ fn a_child_that_got_no_signal_is_killed_at_the_deadline_and_that_is_an_event() {
     assert!(events(&scene).contains("service web did not stop within 1s"));
 }
 
+/// Starts a transfer away from `master`, and does not wait for it.
+fn begin_transfer(scene: &ServiceCluster, master: usize) -> Running {
+    let node = scene.node(master);
+    let log = File::create(scene.file("transfer.log")).unwrap();
+    Running::start(&node.prefix, node.line(&["transfer", scene.name((master + 1) % 3)]), log)
+}
+
+/// R298
+#[test]
+fn a_lowered_stop_ends_a_hanging_stop_command_and_its_repetition() {
+    let mut scene = ServiceCluster::new();
+    let hanging = "[/bin/sh, -c, ': >STEP.hangs; exec sleep 1000']";
+    let master = scene.start(&format!("run: {{start: [STEP, a], stop: {hanging}}}\nstop: 1h"));
+    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
+
+    let _transfer = begin_transfer(&scene, master);
+    eventually("the stop hangs", || scene.file("step.hangs").exists().then_some(()));
+
+    // The move is cancelled, and the same node starts the service again.
+    assert_eq!(scene.node(master).ask(&["service", "set", "web", "stop=1s"]).code, 0);
+    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
+    (0..3).for_each(|index| scene.kill_everything(index));
+}
+
+/// R298
+#[test]
+fn a_lowered_stop_ends_a_repetition_that_hangs_and_a_raised_one_lets_the_next_finish() {
+    let mut scene = ServiceCluster::new();
+    let stop = "echo >>STEP.tries; [ -e STEP.free ] && sleep 3 && exec touch STEP.stopped; \
+                [ $QUORATE_STOP = planned ] && exit 1; : >STEP.hangs; exec sleep 1000";
+    let master =
+        scene.start(&format!("run: {{start: [STEP, a], stop: [/bin/sh, -c, '{stop}']}}\nstop: 1h"));
+    let node = scene.node(master);
+    node.ask(&["service", "stop", "web"]);
+    eventually("the repetition hangs", || scene.file("step.hangs").exists().then_some(()));
+
+    let tries = || whole_lines(scene.file("step.tries")).unwrap().len();
+    let before = tries();
+    node.ask(&["service", "set", "web", "stop=1s"]);
+    eventually("two more repetitions begin", || (tries() >= before + 2).then_some(()));
+
+    scene.order("step.free");
+    node.ask(&["service", "set", "web", "stop=1m"]);
+    eventually("the stop finishes", || scene.file("step.stopped").exists().then_some(()));
+}
+
+/// R298
+#[test]
+fn a_stop_that_is_lowered_to_end_a_worker_leaves_an_earlier_step_its_time() {
+    let mut scene = ServiceCluster::new();
+    let worker =
+        "[/bin/sh, -c, 'trap \": >STEP.asked\" TERM; : >STEP.up; while :; do sleep 1; done']";
+    let earlier = "{start: [/bin/true], stop: [/bin/sh, -c, 'sleep 3; : >STEP.stopped']}";
+    let master = scene.start(&format!("run: [{earlier}, {{command: {worker}}}]\nstop: 1h"));
+    eventually("the worker runs", || scene.file("step.up").exists().then_some(()));
+
+    let _transfer = begin_transfer(&scene, master);
+    eventually("the worker is asked to stop", || scene.file("step.asked").exists().then_some(()));
+    assert_eq!(scene.node(master).ask(&["service", "set", "web", "stop=1s"]).code, 0);
+
+    eventually("the earlier step has stopped", || {
+        scene.file("step.stopped").exists().then_some(())
+    });
+    let next = scene.name((master + 1) % 3);
+    scene.until(master, "the move succeeds", |web| {
+        web.state == ServiceState::Running && web.node.as_deref() == Some(next)
+    });
+    (0..3).for_each(|index| scene.kill_everything(index));
+}
+
 /// R298
 #[test]
 fn a_stopped_service_is_waiting_for_a_worker_until_a_lowered_stop_ends_that_worker() {
@@ -216,8 +286,7 @@ fn a_stopped_service_is_waiting_for_a_worker_until_a_lowered_stop_ends_that_work
 
     let next = (master + 1) % 3;
     let node = scene.node(master);
-    let log = File::create(scene.file("transfer.log")).unwrap();
-    let _transfer = Running::start(&node.prefix, node.line(&["transfer", scene.name(next)]), log);
+    let _transfer = begin_transfer(&scene, master);
     scene.until(next, "web waits", |web| web.waits_for == ["worker"]);
     let list = scene.node(next).ask(&["service", "list"]).printed();
     assert!(list.contains("it is waiting for worker to stop"), "{list}");

@@ -5,11 +5,14 @@
 //! configuration).
 
 use std::fs;
+use std::io::Write;
+use std::net::TcpStream;
 
 use rustix::process::Signal;
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, run};
+use crate::support::listed_nodes::wipe;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
@@ -65,6 +68,34 @@ fn three_nodes_with_the_same_variables_become_one_cluster_in_any_order() {
     await_log(alpha, "waiting to join");
     assert_eq!(alpha.end(Signal::TERM), 0);
     assert!(!alpha.state().join("state").exists());
+}
+
+/// R312
+#[test]
+fn a_reinstalled_founder_creates_no_cluster_while_a_member_calls_it() {
+    let mut cluster = Cluster::of(3);
+    cluster.await_settled();
+    cluster.stop("alpha");
+    let alpha = cluster.node("alpha");
+    wipe(alpha);
+
+    set_environment(alpha, &["QUORATE_CLUSTER=shop"]);
+    alpha.fail_to_start().refused(78, &["calls it from", "`quorate invite --name alpha`"]);
+    assert!(!alpha.state().exists());
+}
+
+/// R312
+#[test]
+fn a_probe_of_its_port_does_not_keep_a_node_from_creating_a_cluster() {
+    let mut cluster = empty(1);
+    let alpha = cluster.node("alpha");
+    set_environment(alpha, &["QUORATE_CLUSTER=shop"]);
+    alpha.start();
+
+    let connect = || eventually("the port is open", || TcpStream::connect(&alpha.address).ok());
+    let _silent = connect();
+    connect().write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
+    await_log(alpha, "created cluster shop");
 }
 
 #[test]

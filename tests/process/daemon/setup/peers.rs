@@ -22,7 +22,7 @@ fn await_reason(node: &Node, reason: &str) {
         let is_shown = status.code == 75 && status.stderr.contains(reason);
         (is_shown && node.log().contains(reason)).then_some(())
     });
-    assert!(!node.state().exists());
+    assert!(!node.state().join("state").exists());
 }
 
 #[test]
@@ -101,6 +101,34 @@ fn a_secret_without_a_list_stops_neither_a_named_founder_nor_a_member() {
         alpha.start();
         eventually("the daemon answers", || (alpha.ask(&["show"]).code == 0).then_some(()));
         assert_eq!(alpha.end(Signal::TERM), 0);
+    }
+}
+
+/// R312
+#[test]
+fn nodes_that_lose_their_state_one_after_another_found_no_cluster_until_their_marks_are_removed() {
+    for order in [["alpha", "bravo", "charlie"], ["charlie", "bravo", "alpha"]] {
+        let mut cluster = listed(3);
+        cluster.nodes.iter_mut().for_each(Node::start);
+        await_one_cluster(&cluster);
+
+        for name in order {
+            let node = cluster.node(name);
+            node.end(Signal::TERM);
+            wipe(node);
+            node.start();
+            await_reason(node, "a member of");
+        }
+        await_reason(cluster.node(order[2]), "has met a member of a cluster, and founds no other");
+
+        for name in &order[..2] {
+            let node = cluster.node(name);
+            await_reason(node, "run: rm ");
+            let status = node.ask(&["status"]).stderr;
+            let advice = status.split_whitespace().skip_while(|word| *word != "rm");
+            run(&[], advice.take(2)).printed();
+        }
+        await_one_cluster(&cluster);
     }
 }
 

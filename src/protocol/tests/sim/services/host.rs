@@ -9,9 +9,11 @@ use super::program::Program;
 use super::runner::{Runner, RunnerFiles};
 use super::steps::Steps;
 use super::world::{Bus, Channel, Event, millis, seconds, time_of};
+use crate::effects::Input;
 use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
 use crate::tests::sim::clock::TrueTime;
+use crate::undo::ExitScope;
 
 /// A quorate process on a machine: the daemon or the service runner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,6 +36,8 @@ struct Shutdown {
 pub(super) enum Afterwards {
     /// The processes are started again.
     Restart,
+    /// The machine keeps running, and the processes stay stopped.
+    StayStopped,
     /// The machine is power-cycled.
     Reboot,
     /// The machine is switched off until an operator switches it on.
@@ -340,7 +344,12 @@ impl Host {
 
     /// Removes the processes that have exited, and advances the shutdown if one is in progress.
     fn reap(&mut self, bus: &mut Bus) {
-        if self.daemon.as_ref().is_some_and(|it| it.has_left) {
+        if let Some(daemon) = self.daemon.as_mut().filter(|it| it.has_left) {
+            let scope = match self.shutdown.as_ref().map(|it| &it.then) {
+                Some(Afterwards::Reboot | Afterwards::StayOff) => ExitScope::Machine,
+                Some(Afterwards::Restart | Afterwards::StayStopped) | None => ExitScope::Daemon,
+            };
+            daemon.deliver(Input::ExitUncleaned(scope), &mut self.daemon_files, bus);
             self.kill(Process::Daemon, bus);
         }
         if self.runner.as_ref().is_some_and(|it| it.machine.outcome().is_some()) {
@@ -364,6 +373,7 @@ impl Host {
         };
         match finished.then {
             Afterwards::Restart => {}
+            Afterwards::StayStopped => self.starts = [None; 2],
             Afterwards::Reboot => self.cut_power(bus),
             Afterwards::StayOff => {
                 self.stays_off = true;

@@ -39,6 +39,7 @@ mod renames;
 mod handovers;
 mod edits;
 mod floors;
+mod failed_stops;
 mod workers;
 
 use std::collections::BTreeMap;

@@ -659,7 +659,7 @@ fn is_beyond_correction(host: &Host) -> bool {
 
 /// Picks the order in which a shutdown stops the two processes. systemd stops the runner first, and
 /// other init systems stop the daemon first.
-fn stop_order(bus: &mut Bus) -> [Process; 2] {
+pub(super) fn stop_order(bus: &mut Bus) -> [Process; 2] {
     bus.draw.pick(&[[Process::Runner, Process::Daemon], [Process::Daemon, Process::Runner]])
 }
 

@@ -8,6 +8,6 @@
 | `member.py` | one machine with its releases and its daemon |
 | `app.py` | the program that is deployed |
 | `history.py` | all that the oracle knows |
-| `oracle.py` | the four rules |
+| `oracle.py` | the five rules |
 | `examples.py` | made-up histories, which the oracle must accept or reject |
 """

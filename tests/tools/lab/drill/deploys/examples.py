@@ -50,7 +50,7 @@ def crashing(made_up: History) -> History:
 OUTAGE, SHORT_RUNS = ((0, 50), (250, NOW)), tuple((at, at + 8) for at in range(2, NOW, 10))
 LOST_ADDRESS: tuple[tuple[float, set[int]], ...] = ((0, {0}), (50, set()), (250, {0}))
 DOWN = incident("service main", 62, 265, "main is DOWN on all nodes")
-BRAVO, EMPTY = incident("node bravo", 80, 260), incident("finding empty-argument of main", 80, 260)
+BRAVO = incident("node bravo", 80, 260)
 FAILED = incident("finding start-failed of main", 200, 260)
 DROPPED = [Demand(0, frozenset({ADDRESS})), Demand(40, frozenset({None}))]
 
@@ -69,7 +69,6 @@ EXAMPLES: dict[str, tuple[int | None, History]] = {
     "told crashes": (None, crashing(history(*DOWN, runs=SHORT_RUNS))),
     "a lost address": (2, history(holders=LOST_ADDRESS)),
     "an address on the wrong machine": (2, history(holders=((0, {0}), (50, {1}), (250, {0})))),
-    "a told empty address": (None, history(*EMPTY, holders=LOST_ADDRESS, fault=(EMPTY_ARGUMENT, 40, 250))),
     "an address dropped on purpose": (None, replace(history(holders=LOST_ADDRESS), demands=DROPPED)),
     "an invented outage": (3, history(*DOWN)),
     "a handover called an outage": (3, history(*DOWN, runs=((0, 50), (50.3, NOW)))),
@@ -79,7 +78,6 @@ EXAMPLES: dict[str, tuple[int | None, History]] = {
     "a node that was killed": (None, history(*BRAVO, fault=(KILLED, 75, 77))),
     "a node that only restarted": (3, history(*BRAVO, fault=(ABSENT, 75, 77))),
     "the wrong node": (3, history(*incident("node charlie", 80, 260), fault=(ABSENT, 40, 250))),
-    "an invented empty variable": (3, history(*EMPTY)),
     "a release that has failed": (None, history(*FAILED, fault=(BROKEN_RELEASE, 40, 60))),
     "an invented failure": (3, history(*FAILED)),
     "an unknown alert": (3, history(*incident("finding address-unanswered of main", 80, 260))),
@@ -87,6 +85,7 @@ EXAMPLES: dict[str, tuple[int | None, History]] = {
     "the wrong release at the end": (4, replace(history(), serving=[Worker("alpha", "old/1", 0, NOW)])),
     "no address at the end": (4, history(holders=((0, {0}), (290, set())))),
     "no recovery": (4, history(DOWN[0], runs=OUTAGE)),
+    "a start with an empty argument": (5, history(fault=(EMPTY_ARGUMENT, 40, 41))),
 }
 
 

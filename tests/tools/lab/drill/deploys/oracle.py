@@ -1,9 +1,10 @@
-"""The four rules of a deploy, as pure functions of its history.
+"""The five rules of a deploy, as pure functions of its history.
 
 1. The program never runs twice, and no address is ever on two machines.
 2. An outage of two minutes has been told.
 3. While clients are served, no message says that the service is down, and every other alert has a true cause.
 4. After the repair, the intended release serves at the intended address, and the contact has no open alert.
+5. No daemon starts with an empty argument. All nodes of the drill can lead, so none is exempt.
 """
 
 import itertools
@@ -29,12 +30,11 @@ HANDOVER_S = 2
 ABSENT_MIN_S = 29
 # The findings that say that a release has failed on a node, or would fail there.
 FAILED_EARLIER, WOULD_FAIL = "finding start-failed", ("finding start-would-fail", "finding service-not-ready")
-EMPTY = "finding empty-argument"
 
 
 def violation(history: History) -> Violation | None:
     """Applies the rules that hold at all times."""
-    for rule, search in (1, second_copy), (2, untold_outage), (3, false_message):
+    for rule, search in (1, second_copy), (2, untold_outage), (3, false_message), (5, accepted_empty_argument):
         if seen := search(history):
             return Violation(rule, seen)
     return None
@@ -75,10 +75,10 @@ def is_served_steadily(history: History, since: float) -> bool:
 
 
 def told(history: History) -> list[Period]:
-    """The periods in which an open alert said that the service is down, or that a variable is empty."""
+    """The periods in which an open alert said that the service is down."""
     periods = []
     for alert in history.messages:
-        if alert.state != "up" and (says_down(alert) or alert.subject.startswith(EMPTY)):
+        if alert.state != "up" and says_down(alert):
             recoveries = (it.at for it in history.messages if it.state == "up" and it.incident == alert.incident)
             periods.append((alert.at, min((at for at in recoveries if at >= alert.at), default=math.inf)))
     return periods
@@ -125,8 +125,6 @@ def has_cause(history: History, alert: Message) -> bool:
         return alert.subject.removeprefix("node ") in lost
     if alert.subject.startswith(("service ", "quorum")):
         return was_down(history, alert.at)
-    if alert.subject.startswith(EMPTY):
-        return any(it.kind == EMPTY_ARGUMENT for it in recent)
     if alert.subject.startswith(WOULD_FAIL):
         return any(it.kind == BROKEN_RELEASE for it in recent)
     # service-reference.md: this finding outlasts the rollback, until the service has worked on that node.
@@ -151,6 +149,16 @@ def flaw(history: History, release: str, address: str | None) -> str | None:
 
     latest = {it.incident: it for it in history.messages}
     return next((f"this alert has no recovery: {it}" for it in latest.values() if it.state != "up"), None)
+
+
+# Rule 5
+
+
+def accepted_empty_argument(history: History) -> str | None:
+    for fault in history.faults:
+        if fault.kind == EMPTY_ARGUMENT:
+            return f"the daemon of {fault.host} started with an empty argument"
+    return None
 
 
 # Periods

@@ -128,9 +128,6 @@ LINES = [
     Kind("changed-address", setting(address=OTHER_ADDRESS), prepare=having(address=ADDRESS)),
     Kind("removed-address", setting(address=None), prepare=having(address=ADDRESS)),
     Kind("changed-stop", setting(stop="5s")),
-    Kind("empty-address", setting(address=""), is_mistake=True, prepare=having(address=ADDRESS)),
-    Kind("empty-stop", setting(stop=""), is_mistake=True),
-    Kind("empty-command", setting(command=()), is_mistake=True, prepare=having(address=None, stop=None)),
     Kind("new-folder", setting(folder="second"), is_mistake=True),
 ]
 DEFECTIVE_RELEASES = [Kind(it, release_with("defect", it), is_mistake=True) for it in DEFECTS]
@@ -144,6 +141,9 @@ REFUSED_LINES = [
     refused("misspelt-key", more_keys=(f"adress={OTHER_ADDRESS}",)),
     refused("invalid-address", address="10.99.1.300"),
     refused("relative-env-file", more_keys=("run.env_file=app.env",)),
+    refused("empty-address", address=""),
+    refused("empty-stop", stop=""),
+    refused("empty-command", address=None, stop=None, command=()),
     refused("empty-user", more_keys=("run.user=",)),
     refused("bad-log-level", variables=("QUORATE_LOG_LEVEL=loud",)),
     refused("bad-http-hosts", variables=("QUORATE_HTTP_HOSTS=http://shop.example.net/",)),

@@ -112,7 +112,7 @@ class Site:
     def record_faults(self) -> None:
         for it in self.members:
             self.record(ABSENT, it.name, not it.has_started() or it.started_with.folder != self.first_folder)
-            self.record(EMPTY_ARGUMENT, it.name, it.is_running and it.started_with.has_empty_argument)
+            self.record(EMPTY_ARGUMENT, it.name, it.started_with.has_empty_argument and it.has_started())
             self.record(BROKEN_RELEASE, it.name, it.version.release.is_broken)
             if it.is_running:
                 self.record(KILLED, it.name, False)
