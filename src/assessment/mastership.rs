@@ -90,6 +90,11 @@ impl Assessment<'_> {
         Finding::outage(Code::NotUndone, message, advice).because(cause)
     }
 
+    /// Returns the finding about a former master for which the elected node waits.
+    pub(super) fn awaited_holder(&self) -> Option<&Finding> {
+        self.status.awaited.iter().find_map(|id| self.find_on(id, &[Code::NotUndone]))
+    }
+
     fn is_reachable(&self, id: &str) -> bool {
         id == self.status.node || self.peers().any(|it| it.id == id && it.heard)
     }
@@ -132,8 +137,7 @@ impl Assessment<'_> {
         let status = self.status;
         let code = Code::NoMaster;
 
-        let awaited = status.awaited.iter().find_map(|id| self.find_on(id, &[Code::NotUndone]));
-        let cause = self.find(&[Code::NoQuorum, Code::NotFenced]).or(awaited);
+        let cause = self.find(&[Code::NoQuorum, Code::NotFenced]).or(self.awaited_holder());
         if cause.is_some() {
             return Finding::outage(code, "there is no master", "remove the cause").because(cause);
         }
@@ -193,7 +197,8 @@ impl Assessment<'_> {
                 Some(cause) => {
                     Finding::outage(Code::NotSetUp, message, advice).because(Some(cause))
                 }
-                None => Finding::risk(Code::NotSetUp, format!("{message} yet"), advice),
+                None => Finding::risk(Code::NotSetUp, format!("{message} yet"), advice)
+                    .because(self.awaited_holder()),
             };
             self.add(finding.on(id));
         }

@@ -172,7 +172,9 @@ impl Assessment<'_> {
         // failed `backup` step the service is `Idle`, so any other state means that `stop` has
         // failed.
         if !is_starting && subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
-            let advice = format!("correct its `stop`, then run quorate service restart {name}");
+            let advice = format!(
+                "correct its `stop` command or time, then run quorate service restart {name}"
+            );
             return Finding::risk(Code::CleanupFailed, subject.message(why), advice)
                 .with_title(subject.title_of_failed_stop())
                 .of(name)
@@ -296,6 +298,7 @@ impl Assessment<'_> {
         let mut about_service =
             self.found.iter().filter(|it| it.is_on(master) && it.service.as_deref() == Some(name));
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
+            .or(self.awaited_holder())
             .or(self.find_on(master, &BLOCKS_ALL_SERVICES))
             .or(about_service.find(|it| !is_about_probe(it) && !is_mere_warning(it)))
     }

@@ -70,8 +70,7 @@ pub fn check_stoppable(command: &[String]) -> Result<(), Failure> {
 
     let dir = working_directory().unwrap_or_else(|| "/".into());
     if let Some(it) = Delegation::of(&words, &dir.display().to_string()) {
-        let message =
-            format!("{}\n  run the daemon without a program, and {}", it.problem(), it.advice());
+        let message = format!("{}\n  {}", it.problem(), it.advice_for_program());
         return Err(Failure::new(Exit::Config, message));
     }
     kill::check_killable(&words[0]).map_err(|why| Failure::new(Exit::Config, why))

@@ -3,23 +3,25 @@
 //! The work is then no descendant of the command, and goes on when quorate kills the command. Such a
 //! command cannot be the program of a service. The refusal names the step that can do the same work.
 
+mod steps;
+
 use std::path::Path;
 
 use ring::digest::{SHA256, digest};
 
-use crate::command::{quoted, render, shell_word};
+use self::steps::{ContainerScripts, script_step, unit_steps};
+use crate::command::{render, shell_word, split_words};
 use crate::masks::without_named_secrets;
 
 /// Programs that run the command in their arguments.
-const WRAPPERS: [&str; 9] =
-    ["sudo", "doas", "env", "nice", "ionice", "nohup", "setsid", "stdbuf", "timeout"];
+const WRAPPERS: &str = "chpst chrt doas env exec flock gosu ionice nice nohup runuser setpriv setsid \
+                        stdbuf su-exec sudo taskset timeout";
+/// Programs that take the text of a shell command after `-c`.
+const SHELLS: &str = "ash bash dash flock runuser sh su";
 /// The options that make Podman a client of a daemon ("Global options" in podman(1)).
 const REMOTE_OPTIONS: [&str; 5] = ["--remote", "-r", "--url", "--connection", "-c"];
 /// The options that systemd-run(1) rejects together with `--scope`.
 const SERVICE_OPTIONS: [&str; 6] = ["--wait", "--pty", "-t", "--pipe", "-P", "--no-block"];
-
-/// Sets `$now` to the options of `docker stop`. After a lost lease, a container gets no time to stop.
-const STOP_TIME: &str = r#"[ "$QUORATE_STOP" = lost ] && now="-t 0";"#;
 
 /// A command that hands its work to a daemon.
 #[derive(Debug)]
@@ -37,13 +39,16 @@ impl Delegation {
     /// absolute path, as a step needs one.
     pub fn of(command: &[String], dir: &str) -> Option<Self> {
         let words = &without_named_secrets(command);
-        let is_wrapped = WRAPPERS.contains(&file_name(words.first()?));
-        let starts = if is_wrapped { 1..words.len() } else { 0..1 };
-        starts.into_iter().find_map(|client| {
+        let program = file_name(words.first()?);
+        let starts = if is_among(program, WRAPPERS) { 1..words.len() } else { 0..1 };
+        let direct = starts.into_iter().find_map(|client| {
             let (verb, step) = CommandLine { words, client, dir }.examine()?;
             let what = format!("{} {verb}", file_name(&words[client])).trim_end().to_owned();
             Some(Self { what, step, hides_secret: words != command })
-        })
+        });
+
+        // No step is derived from the text for a shell, whose variables would be lost.
+        direct.or_else(|| Some(Self { step: None, ..Self::of(&final_command(words)?, dir)? }))
     }
 
     pub fn problem(&self) -> String {
@@ -53,20 +58,44 @@ impl Delegation {
         )
     }
 
-    /// Says what to use instead.
-    pub fn advice(&self) -> String {
+    /// Says what to use instead of `serve -- CMD` or `quorate run`.
+    pub fn advice_for_program(&self) -> String {
+        self.advice(|_, argument| {
+            format!("let the daemon run without a program, and add a service:\n    quorate service add app {argument}")
+        })
+    }
+
+    /// Says what to use instead of a `command` step.
+    pub(crate) fn advice_for_step(&self) -> String {
+        self.advice(|step, argument| {
+            format!("replace the step. In a file, write\n    {step}\n  and for `service add` or `service set`\n    {argument}")
+        })
+    }
+
+    /// `word` gets the step as YAML, and as an argument for a shell.
+    fn advice(&self, word: impl Fn(&str, &str) -> String) -> String {
         let Some(step) = &self.step else {
-            return "use a step with `start` and `stop`: see \"Run a container\" in services.md"
+            return "use a step with `start` and `stop`, or a `unit` step: see \"Run a container\" \
+                    in services.md"
                 .to_owned();
         };
 
-        let argument = shell_word(&format!("run={step}"));
-        let reminder = if self.hides_secret { ", and put its passwords back" } else { "" };
-        format!(
-            "use this step instead, as `run:` of a service file or with this command{reminder}:\n    \
-             quorate service add app {argument}"
-        )
+        let reminder = if self.hides_secret { "put the hidden passwords back; " } else { "" };
+        format!("{reminder}{}", word(step, &shell_word(&format!("run={step}"))))
     }
+}
+
+/// Returns the command that a shell ends up as, if `words` give it a single command, or a text that
+/// ends with `exec`.
+fn final_command(words: &[String]) -> Option<Vec<String>> {
+    let shell = words.iter().position(|word| is_among(file_name(word), SHELLS))?;
+    let is_started = shell == 0 || is_among(file_name(&words[0]), WRAPPERS);
+    let is_flag = |word: &String| word.starts_with('-') && word.ends_with('c');
+    let text = words[shell..].iter().skip_while(|word| !is_flag(word)).nth(1)?.trim();
+
+    let last = text.rsplit([';', '&', '|', '\n']).next()?.trim();
+    let is_whole_work = last == text || last.starts_with("exec ");
+    (is_started && is_whole_work).then(|| split_words(last))
 }
 
 /// A command, and the index of the word that may be the client of a daemon.
@@ -138,30 +167,36 @@ impl CommandLine<'_> {
         };
 
         let client = &self.words[..first];
-        let step = match self.words[at].as_str() {
+        let scripts = match self.words[at].as_str() {
             "run" => {
                 // A label finds the container whatever its name, and after its removal finds nothing.
+                // The stop needs `-a`, because Docker goes on starting a container if `start` is killed.
                 let label = format!("quorate={}", self.digest());
-                let start = self.with(at, &["--detach", "--label", &label]);
                 let list = format!(r#""$@" ps -q -f label={label}"#);
-                let stop = format!(
-                    r#"{STOP_TIME} ids=$({list}) && for id in $ids; do "$@" stop $now $id || exit; done"#
-                );
-                let check = format!("{list} | grep -q .");
-                Some(script_step(&start, &shell(&stop, client), &shell(&check, client)))
+                ContainerScripts {
+                    start: without_restart_policy(self.with(at, &["--detach", "--label", &label])),
+                    stop: format!(
+                        r#"ids=$({list} -a) && {{ [ -z "$ids" ] || "$@" stop $now $ids; }}"#
+                    ),
+                    check: format!("{list} | grep -q ."),
+                    dir: self.words.iter().any(|word| may_be_relative(word)).then_some(self.dir),
+                }
             }
             "start" | "restart" => {
                 let names = self.operands(at);
-                let start = [client, &["start".to_owned()], &names].concat();
-                let names = names.iter().map(|it| shell_word(it)).collect::<Vec<_>>().join(" ");
-                let stop = format!(r#"{STOP_TIME} exec "$@" stop $now {names}"#);
-                let check =
-                    format!(r#"for name in {names}; do "$@" top $name >/dev/null || exit; done"#);
-                Some(script_step(&start, &shell(&stop, client), &shell(&check, client)))
+                let listed = names.iter().map(|it| shell_word(it)).collect::<Vec<_>>().join(" ");
+                ContainerScripts {
+                    start: [client, &["start".to_owned()], &names].concat(),
+                    stop: format!(r#""$@" stop $now {listed}"#),
+                    check: format!(
+                        r#"states=$("$@" inspect -f {{{{.State.Running}}}} {listed}) && ! echo $states | grep -q false"#
+                    ),
+                    dir: None,
+                }
             }
-            _ => None,
+            verb => return Some((verb.to_owned(), None)),
         };
-        Some((self.words[at].clone(), step))
+        Some((self.words[at].clone(), Some(scripts.step(client, self.is_local(first)))))
     }
 
     /// Examines the words after `compose`, which is the index of `compose` or `docker-compose`.
@@ -177,14 +212,21 @@ impl CommandLine<'_> {
         };
 
         // Compose finds its files, and the name of its project, from the working directory.
-        let enter = format!("cd {} || exit;", shell_word(self.dir));
-        let client = &self.words[..at];
-        let step = script_step(
-            &shell(&format!(r#"{enter} exec "$@""#), &start),
-            &shell(&format!(r#"{enter} {STOP_TIME} exec "$@" stop $now"#), client),
-            &shell(&format!(r#"{enter} "$@" top | grep -q ."#), client),
-        );
-        Some((shown, Some(step)))
+        let scripts = ContainerScripts {
+            start,
+            stop: r#""$@" stop $now"#.to_owned(),
+            check: r#""$@" ps --services --filter status=running | grep -q ."#.to_owned(),
+            dir: Some(self.dir),
+        };
+        let is_local = compose > self.client && self.is_local(compose);
+        Some((shown, Some(scripts.step(&self.words[..at], is_local))))
+    }
+
+    /// Returns whether nothing before the word `verb` may select the daemon of another machine.
+    fn is_local(&self, verb: usize) -> bool {
+        verb == self.client + 1
+            && file_name(&self.words[self.client]) != "podman-remote"
+            && self.words[..verb].iter().all(|word| !word.contains('='))
     }
 
     fn systemctl(&self) -> Option<(String, Option<String>)> {
@@ -240,16 +282,22 @@ fn file_name(word: &str) -> &str {
     Path::new(word).file_name().and_then(|name| name.to_str()).unwrap_or(word)
 }
 
-/// Returns the command that runs `script`, with `arguments` in `"$@"`.
-fn shell(script: &str, arguments: &[String]) -> Vec<String> {
-    [&["/bin/sh", "-c", script, "sh"].map(str::to_owned), arguments].concat()
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|it| it == name)
 }
 
-fn script_step(start: &[String], stop: &[String], check: &[String]) -> String {
-    format!("{{start: {}, stop: {}, check: {}}}", render(start), render(stop), render(check))
+fn may_be_relative(argument: &str) -> bool {
+    argument.starts_with('.') || argument.contains("=.") || argument.starts_with("--env-file")
 }
 
-fn unit_steps(units: &[String]) -> String {
-    let steps: Vec<_> = units.iter().map(|unit| format!("{{unit: {}}}", quoted(unit))).collect();
-    format!("[{}]", steps.join(", "))
+/// Removes a policy with which Docker would start the container on a node that is not master.
+fn without_restart_policy(mut words: Vec<String>) -> Vec<String> {
+    let is_policy = |value: &str| {
+        ["always", "unless-stopped", "on-failure"].iter().any(|it| value.starts_with(it))
+    };
+    if let Some(at) = words.windows(2).position(|it| it[0] == "--restart" && is_policy(&it[1])) {
+        words.drain(at..at + 2);
+    }
+    words.retain(|word| !word.strip_prefix("--restart=").is_some_and(is_policy));
+    words
 }

@@ -587,7 +587,7 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         (None, Some(command)) => {
             let (setup, stop_request) = service_program::read(&table)?;
             if let Some(it) = Delegation::of(&command, setup.dir.as_deref().unwrap_or("/")) {
-                return Err(table.problem_with("command", it.problem()).hint(it.advice()));
+                return Err(table.problem_with("command", it.problem()).hint(it.advice_for_step()));
             }
             let allowed = ["user", "recycles"]
                 .into_iter()

@@ -43,9 +43,10 @@ pub struct ClusterSample {
     /// Whether this node has learned that it was removed from the cluster.
     pub is_removed: bool,
     /// The former masters that have not cleaned up, and may therefore still hold resources such as
-    /// an address. A former master is only listed once the new master has stopped waiting for its
-    /// cleanup.
+    /// an address. None is listed while the new master waits for its `fence` hook.
     pub holders: Vec<Name>,
+    /// The former masters for whose cleanup the new master waits, and meanwhile starts nothing.
+    pub awaited: Vec<Name>,
     /// The members that run the small build of quorate, which cannot send alerts.
     pub small: Vec<Name>,
 }
@@ -151,6 +152,7 @@ pub struct Roster {
     pub(crate) unsupported: UnsupportedFeatures,
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
+    pub(crate) awaited: Vec<Name>,
     pub(crate) small: Vec<Name>,
     /// How long there has been no lease owner, counting only the time in which this process was
     /// running.
@@ -188,6 +190,7 @@ impl Roster {
         self.unsupported = sample.unsupported;
         self.is_removed = sample.is_removed;
         self.holders = sample.holders;
+        self.awaited = sample.awaited;
         self.small = sample.small;
 
         // If the lease owner has changed, end the previous owner's period. Then start or extend the

@@ -11,6 +11,7 @@ use quorate_protocol::time::LocalTime;
 
 use crate::cluster::blackout;
 use crate::cluster::roster::Roster;
+use crate::cluster::voters::{Explanation, explain_wait};
 use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Record, Subject};
@@ -311,6 +312,13 @@ pub(crate) fn renew_reason(incident: &mut Incident, name: &Name, roster: &Roster
 
 /// Sets the reason and the advice of `incident`, which is about an outage of `service`.
 fn describe(incident: &mut Incident, service: &ServiceSample, reason: &str, roster: &Roster) {
+    if let Some(holder) = roster.awaited.first() {
+        let Explanation { reason, advice } = explain_wait(holder, &roster.node);
+        incident.reason = reason.into();
+        incident.advice = Some(advice.into());
+        return;
+    }
+
     // Only the lease owner runs this code, so `roster.master` normally names this node. If it is
     // `None` outside a handover, a local problem keeps this node from running services. Include
     // that problem in the alert.

@@ -52,9 +52,9 @@ enum BlackoutCheck {
 }
 
 /// The text of an incident about a voter.
-struct Explanation {
-    reason: String,
-    advice: String,
+pub(super) struct Explanation {
+    pub(super) reason: String,
+    pub(super) advice: String,
 }
 
 impl VoterTracker {
@@ -288,6 +288,10 @@ impl VoterTracker {
     /// Returns the text about a former master that may still hold a resource.
     fn explain_holder(&self, voter: &KnownVoter, master: &Name) -> Explanation {
         let name = &voter.name;
+        if self.roster.awaited.contains(name) {
+            return explain_wait(name, master);
+        }
+
         let reason = if voter.is_silent() {
             let remaining = self.describe_remaining_voters();
             format!("it was master, and went silent without confirming its stop; {remaining}")
@@ -450,4 +454,17 @@ pub(crate) fn is_rebooting(
     }
 
     voter.last_heard.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot)
+}
+
+/// Returns the text about the former master `name`, for whose cleanup `winner` waits.
+pub(super) fn explain_wait(name: &Name, winner: &Name) -> Explanation {
+    Explanation {
+        reason: format!(
+            "{name} has not cleaned up as master, so {winner} waits and starts nothing"
+        ),
+        advice: format!(
+            "start quorate on {name} if it is stopped, and read its log; or clean up by hand, then \
+             run quorate fence-confirm {name} on {winner}"
+        ),
+    }
 }

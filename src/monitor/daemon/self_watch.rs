@@ -164,6 +164,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     }
 
     ClusterSample {
+        awaited: record.awaited.intersection(&holders).map(name).collect(),
         holders: holders.iter().map(name).collect(),
         small: small_nodes(driver),
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),

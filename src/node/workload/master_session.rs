@@ -309,6 +309,7 @@ impl MasterSession {
             ClientOrder::FinishJob(span) | ClientOrder::PostponeKill(span) => {
                 self.allow_start_until(span.until);
                 self.set_stop_deadline(span.kill);
+                self.resume_stopped_client(span.term);
             }
             ClientOrder::Stop { kill, .. } => {
                 self.is_stopping = true;
@@ -317,6 +318,16 @@ impl MasterSession {
         }
 
         send(stream, &response)
+    }
+
+    /// Resumes a client that a signal has stopped. It would otherwise delay a planned stop for its
+    /// whole grace period.
+    fn resume_stopped_client(&self, term: Term) {
+        if let Some(run) = self.tracked_run.as_ref().filter(|run| run.is_stopped())
+            && let Err(error) = run.resume(term)
+        {
+            log::warn!("cannot send SIGCONT: {error}");
+        }
     }
 
     /// Chooses the order for `lease_update`, by the table at [`ClientOrder`].

@@ -102,6 +102,23 @@ impl TrackedRun {
         }
     }
 
+    /// Returns whether the client or its supervisor is stopped, for example by SIGSTOP. After a
+    /// SIGCONT, such a process would end the program without the daemon's help.
+    pub(crate) fn is_stopped(&self) -> bool {
+        let read = |pidfd: &PidFd| Process::read(pidfd.pid).ok().flatten();
+        self.client_and_supervisor().filter_map(read).any(|process| process.is_stopped())
+    }
+
+    /// Sends SIGCONT to the client and its supervisor, which have to end the program of `term`.
+    pub(crate) fn resume(&self, Term(term): Term) -> io::Result<()> {
+        log::warn!(
+            "{} or its supervisor is stopped and has not ended the program of term {term}: sent \
+             SIGCONT",
+            self.client
+        );
+        self.client_and_supervisor().map(|it| it.signal(Signal::CONT)).fold(Ok(()), Result::and)
+    }
+
     fn spares(&self, process: &Process) -> bool {
         self.spared.iter().any(|spared| spared.is(process))
     }
@@ -406,7 +423,7 @@ impl<'a> Reaper<'a> {
     /// the run `WOKEN_WITHIN` to end by itself.
     fn wake_or_kill(&mut self, now: Moment) {
         match self.woken_at {
-            None if self.is_stopped() => self.wake(now),
+            None if self.tracked_run.is_stopped() => self.wake(now),
             None => self.kill(now),
             Some(woken_at) => {
                 if now.has_surely_reached(woken_at.after(WOKEN_WITHIN)) {
@@ -446,29 +463,10 @@ impl<'a> Reaper<'a> {
         self.killing_since.is_some_and(|since| now.has_surely_reached(since.after(KILLED_WITHIN)))
     }
 
-    /// Returns whether the client or its supervisor is stopped, for example by SIGSTOP. After a
-    /// SIGCONT, such a process would end the program without the daemon's help.
-    fn is_stopped(&self) -> bool {
-        let read = |pidfd: &PidFd| Process::read(pidfd.pid).ok().flatten();
-        let mut processes = self.tracked_run.client_and_supervisor().filter_map(read);
-        processes.any(|process| process.is_stopped())
-    }
-
-    /// Sends SIGCONT to the client and its supervisor.
     fn wake(&mut self, now: Moment) {
         self.woken_at = Some(now);
-        let term = self.due.term.0;
-        log::warn!(
-            "{} or its supervisor is stopped and has not ended the program of term {term}: sent \
-             SIGCONT",
-            self.tracked_run.client
-        );
-
-        let run = self.tracked_run;
-        for pidfd in run.client_and_supervisor() {
-            if let Err(error) = pidfd.signal(Signal::CONT) {
-                self.signal_error = Some(error);
-            }
+        if let Err(error) = self.tracked_run.resume(self.due.term) {
+            self.signal_error = Some(error);
         }
     }
 

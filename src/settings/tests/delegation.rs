@@ -10,7 +10,7 @@ fn examine(line: &str) -> Option<Delegation> {
 
 /// Returns the steps that the advice for `line` proposes.
 fn steps_for(line: &str) -> Vec<Step> {
-    let advice = examine(line).unwrap_or_else(|| panic!("{line} is accepted")).advice();
+    let advice = examine(line).unwrap_or_else(|| panic!("{line} is accepted")).advice_for_program();
     let command = last_argument(advice.lines().last().unwrap());
     let step = command.strip_prefix("run=").unwrap_or_else(|| panic!("{advice}"));
     service::parse("app", &format!("run: {step}"), "").unwrap().run
@@ -37,6 +37,7 @@ fn a_container_of_a_daemon_gets_a_step_that_stops_it() {
         "podman-remote start shop",
         "sudo -n docker run shop",
         "env A=1 /usr/bin/docker compose up",
+        "flock /run/shop.lock docker run shop",
         "systemctl --user start shop",
     ] {
         let steps = steps_for(line);
@@ -74,6 +75,9 @@ fn a_command_that_does_its_work_itself_is_accepted() {
         "systemctl is-active start",
         "systemd-run --user --scope -p MemoryMax=1G /srv/worker",
         "worker docker run",
+        "sh -c 'docker run --rm migrate && exec /srv/worker'",
+        "sh -c '/srv/worker || systemctl start cleanup'",
+        "worker sh -c 'docker run shop'",
         "timeout 1h /srv/worker start",
         "sv",
         "../../srv/service shop start",
@@ -82,10 +86,49 @@ fn a_command_that_does_its_work_itself_is_accepted() {
     }
 }
 
+/// R311
+#[test]
+fn a_shell_that_ends_up_as_such_a_command_is_refused_too() {
+    for line in [
+        "sh -c 'docker run -e A=$A shop'",
+        "bash -ec 'cd /srv && exec docker compose up'",
+        "su shop -c 'docker run shop'",
+        "sudo sh -c 'exec systemctl start shop'",
+    ] {
+        assert!(examine(line).is_some(), "{line}");
+    }
+}
+
+#[test]
+fn the_step_has_no_restart_policy_and_finds_relative_paths() {
+    let start_of = |line| match steps_for(line).remove(0) {
+        Step::Script(script) => script.start.unwrap().join(" "),
+        step => panic!("{step}"),
+    };
+    for line in
+        ["docker run --restart always shop --restart", "docker run --restart=always shop --restart"]
+    {
+        let start = start_of(line);
+        assert!(!start.contains("always") && start.ends_with(" shop --restart"), "{start}");
+    }
+    assert!(start_of("docker run -v ./data:/data shop").contains("cd '/srv/my shop'"));
+}
+
+#[test]
+fn only_the_stop_of_a_local_container_can_succeed_without_its_daemon() {
+    let looks_at_processes = |line| examine(line).unwrap().advice_for_program().contains("/proc");
+    assert!(looks_at_processes("docker run shop") && looks_at_processes("docker compose -p a up"));
+    for line in
+        ["docker -H ssh://db run a", "env DOCKER_HOST=db docker run a", "podman-remote run a"]
+    {
+        assert!(!looks_at_processes(line), "{line}");
+    }
+}
+
 #[test]
 fn the_advice_hides_a_password_but_no_port() {
     let secrets = "-e DB_PASSWORD=hunter22 shop --token hunter22 postgres://shop:hunter22@db/shop";
-    let advice = examine(&format!("docker run -p 8080:80 {secrets}")).unwrap().advice();
+    let advice = examine(&format!("docker run -p 8080:80 {secrets}")).unwrap().advice_for_program();
     assert!(advice.contains("8080:80") && !advice.contains("hunter22"), "{advice}");
 }
 

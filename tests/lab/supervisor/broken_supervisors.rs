@@ -19,7 +19,7 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Running;
 use crate::support::polling::{eventually, mentions};
-use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE, keeper_of};
 use crate::support::skipping::skip;
 use crate::support::time_scale::now;
 
@@ -74,7 +74,7 @@ fn other(name: &str) -> &'static str {
 fn hands_over_with(freeze: impl FnOnce(Pid) -> Option<Freezer>) -> (RunCluster, String) {
     let mut stage = RunCluster::of(3);
     let (master, term) = stage.cluster.await_settled();
-    let client = stage.start(&master, &[], "stubborn");
+    let client = stage.start(&master, &[SHORT_GRACE], "stubborn");
     stage.await_term_after(0);
 
     let _freezer = freeze(client.pid());
@@ -101,6 +101,18 @@ fn a_stopped_client_gets_sigcont_and_its_node_votes_again() {
         None
     });
     assert!(log.contains("sent SIGCONT"), "{log}");
+}
+
+/// F35
+#[test]
+fn a_stopped_client_does_not_delay_a_planned_stop_for_its_grace_period() {
+    let mut stage = RunCluster::of(1);
+    let mut client = stage.start("alpha", &["--grace=1h"], "plain");
+    stage.await_term_after(0);
+
+    freeze_run(client.pid());
+    stage.cluster.stop("alpha");
+    assert_eq!(client.wait(), 75);
 }
 
 /// F36

@@ -16,7 +16,7 @@ use crate::support::growing_file::whole_lines;
 use crate::support::hooked_cluster::HookedCluster;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
-use crate::support::run_cluster::RunCluster;
+use crate::support::run_cluster::{RunCluster, SHORT_GRACE};
 
 /// Creates a freezable file system that all nodes of `cluster` can see. The nodes must not have
 /// been started yet.
@@ -58,7 +58,7 @@ impl Stuck {
         let script = stage.cluster.place().join("acts.sh");
         let file = mount.file("deeds");
         let cmd = ["sh", script.to_str().unwrap(), file.to_str().unwrap(), "stubborn"];
-        let (prefix, line) = stage.line(&master, &[], &cmd);
+        let (prefix, line) = stage.line(&master, &[SHORT_GRACE], &cmd);
         let log = File::create(stage.cluster.place().join("front")).unwrap();
         let client = Running::start(&prefix, line, log);
         let is_acting =

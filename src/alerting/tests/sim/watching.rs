@@ -244,6 +244,7 @@ impl WatchedWorld {
             },
             is_removed: self.watchers[node].is_removed,
             small: Vec::new(),
+            awaited: Vec::new(),
             holders: (0..self.watchers.len())
                 .filter(|it| self.watchers[*it].is_holder)
                 .map(node_name)

@@ -17,7 +17,7 @@ fn a_former_master_stops_its_containers_whatever_has_become_of_the_compose_file(
 /// R309, R311
 #[test]
 fn the_step_of_each_refusal_can_be_pasted_and_a_shutdown_is_not_awaited() {
-    play(&["refused_programs", "failed_stop_at_shutdown"]);
+    play(&["refused_programs", "stopped_docker", "failed_stop_at_shutdown"]);
 }
 
 fn play(faults: &[&str]) {

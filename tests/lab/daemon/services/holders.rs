@@ -21,6 +21,7 @@ use rustix::process::{Signal, kill_process};
 use super::ServiceCluster;
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
+use crate::support::shop::Shop;
 
 /// The definition of a service that needs a cleanup, because its only step has a `stop` command.
 /// `STEP` is a placeholder for the test script that logs each call.
@@ -52,6 +53,7 @@ fn a_master_whose_daemon_exits_after_a_failed_stop_is_awaited_until_it_has_clean
     let mut scene = ServiceCluster::new();
     let old = scene.start(WITH_STOP);
     let name = scene.name(old).to_owned();
+    let shop = Shop::with_webhook(scene.node(old), |_| "watch: {nodes: 10s}\n".to_owned());
     fs::write(scene.file("steps"), "").unwrap();
 
     let fault = format!("fail-{name}-a-stop");
@@ -62,6 +64,11 @@ fn a_master_whose_daemon_exits_after_a_failed_stop_is_awaited_until_it_has_clean
         status.findings.into_iter().find(|it| it.advice.starts_with("start quorate on"))
     });
     assert!(finding.advice.contains(&format!("quorate fence-confirm {name}")), "{finding:?}");
+    let alert = shop.await_alerts(&["down"])[0].1.to_string();
+    assert!(
+        alert.contains("waits and starts nothing") && alert.contains("fence-confirm"),
+        "{alert}"
+    );
     let steps = whole_lines(scene.file("steps")).unwrap();
     assert!(!steps.contains("a start"), "{steps}");
 

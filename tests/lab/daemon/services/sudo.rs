@@ -57,14 +57,14 @@ fn assert_alert_and_recovery(received: &str) {
 fn a_program_that_outlives_its_daemon_causes_an_alert_about_a_second_copy() {
     let script = r#"
         found stop=1s -- sleep 600
-        q service add other "run.command=[$PWD/orphan, $worker, a, stubborn, --password=secret]" stop=1s >/dev/null
+        q run --grace 1s -- ./orphan $worker a stubborn --password=secret 2> run.log &
         await test -s a.pid
 
         kill $(cat a/state/lock)
         await grep 'second copy' received; await grep 'INFO.* stopped$' a.log
         await shows c 'a is down'; shows c 'second copy'; assert_hidden
 
-        kill -9 $(cat a.pid); rm -r a/services; start a stop=1s -- sleep 600
+        kill -9 $(cat a.pid); start a stop=1s -- sleep 600
         await grep '"state":"up"' received; cat received
     "#;
     let Some(received) = play_with_sudo(script) else { return };
@@ -151,7 +151,7 @@ fn a_program_that_keeps_a_process_under_sudo_fails_but_a_job_and_short_uses_do_n
         test ! -e /proc/$(cat run.pid)
         wait $job; runs short; runs mail; test $(grep -c 'has failed' log) = 0
 
-        q service add long "run.command=[$PWD/script, $worker, long, stubborn]" >/dev/null
+        q service add long "run.command=[$PWD/script, $worker, $PWD/long, stubborn]" >/dev/null
         await test -s long.pid; first=$(cat long.pid)
         await grep 'may not kill its process [0-9]* (worker)' log
         await test ! -e /proc/$first
