@@ -61,19 +61,23 @@ impl Delegation {
     /// Says what to use instead of `serve -- CMD` or `quorate run`.
     pub fn advice_for_program(&self) -> String {
         self.advice(|_, argument| {
-            format!("let the daemon run without a program, and add a service:\n    quorate service add app {argument}")
+            let intro = "let the daemon run without a program, and add a service:";
+            format!("{intro}\n    quorate service add app {argument}")
         })
     }
 
     /// Says what to use instead of a `command` step.
     pub(crate) fn advice_for_step(&self) -> String {
         self.advice(|step, argument| {
-            format!("replace the step. In a file, write\n    {step}\n  and for `service add` or `service set`\n    {argument}")
+            format!(
+                "replace the step. In a file, write\n    {step}\n  \
+                 and for `service add` or `service set`\n    {argument}"
+            )
         })
     }
 
-    /// `word` gets the step as YAML, and as an argument for a shell.
-    fn advice(&self, word: impl Fn(&str, &str) -> String) -> String {
+    /// `describe` gets the step as YAML, and as an argument for a shell.
+    fn advice(&self, describe: impl Fn(&str, &str) -> String) -> String {
         let Some(step) = &self.step else {
             return "use a step with `start` and `stop`, or a `unit` step: see \"Run a container\" \
                     in services.md"
@@ -81,7 +85,7 @@ impl Delegation {
         };
 
         let reminder = if self.hides_secret { "put the hidden passwords back; " } else { "" };
-        format!("{reminder}{}", word(step, &shell_word(&format!("run={step}"))))
+        format!("{reminder}{}", describe(step, &shell_word(&format!("run={step}"))))
     }
 }
 
@@ -91,8 +95,10 @@ fn final_command(words: &[String]) -> Option<Vec<String>> {
     let shell = words.iter().position(|word| is_among(file_name(word), SHELLS))?;
     let is_started = shell == 0 || is_among(file_name(&words[0]), WRAPPERS);
     let is_flag = |word: &String| word.starts_with('-') && word.ends_with('c');
-    let text = words[shell..].iter().skip_while(|word| !is_flag(word)).nth(1)?.trim();
+    let text = words[shell..].iter().skip_while(|word| !is_flag(word)).nth(1)?;
 
+    // The `&` of a redirection such as `2>&1` separates no commands.
+    let text = text.trim().replace(">&", ">");
     let last = text.rsplit([';', '&', '|', '\n']).next()?.trim();
     let is_whole_work = last == text || last.starts_with("exec ");
     (is_started && is_whole_work).then(|| split_words(last))
@@ -185,12 +191,11 @@ impl CommandLine<'_> {
             "start" | "restart" => {
                 let names = self.operands(at);
                 let listed = names.iter().map(|it| shell_word(it)).collect::<Vec<_>>().join(" ");
+                let inspect = format!(r#""$@" inspect -f {{{{.State.Running}}}} {listed}"#);
                 ContainerScripts {
                     start: [client, &["start".to_owned()], &names].concat(),
                     stop: format!(r#""$@" stop $now {listed}"#),
-                    check: format!(
-                        r#"states=$("$@" inspect -f {{{{.State.Running}}}} {listed}) && ! echo $states | grep -q false"#
-                    ),
+                    check: format!("states=$({inspect}) && ! echo $states | grep -q false"),
                     dir: None,
                 }
             }

@@ -31,6 +31,8 @@ const SWITCHES_MAX: usize = 32;
 const MAILERS: [&str; 2] = ["exim", "sendmail"];
 
 pub(crate) struct DescendantWatch {
+    /// The id of the program's first process.
+    main: i32,
     /// The switch of each process group, by the id of the group.
     switches: BTreeMap<i32, KillSwitch>,
     /// When each process that the supervisor may not kill was first seen.
@@ -41,8 +43,9 @@ pub(crate) struct DescendantWatch {
 impl DescendantWatch {
     /// Begins to watch a program whose first process is `main`, and has the switch `switch`.
     pub(crate) fn new(main: Pid, switch: KillSwitch, now: Moment) -> Self {
-        let switches = BTreeMap::from([(main.as_raw_pid(), switch)]);
-        Self { switches, unkillable: BTreeMap::new(), next_look: now }
+        let main = main.as_raw_pid();
+        let switches = BTreeMap::from([(main, switch)]);
+        Self { main, switches, unkillable: BTreeMap::new(), next_look: now }
     }
 
     /// Looks at the descendants of this process, unless it has just done so. The look is abandoned
@@ -77,12 +80,11 @@ impl DescendantWatch {
     }
 
     fn arm_groups(&mut self, descendants: &[i32]) {
-        // The first process gets its switch before it creates its group, so a switch stays as long
-        // as a descendant has its id.
-        let known: BTreeSet<i32> = descendants.iter().copied().collect();
-        let is_over = |group: &i32, _: &mut KillSwitch| !known.contains(group) && is_empty(*group);
-        self.switches.extract_if(.., is_over).for_each(|(_, switch)| switch.disarm());
+        // The first process gets its switch before it creates its group. Dropping the switch of any
+        // other empty group kills nothing.
+        self.switches.retain(|group, _| *group == self.main || !is_empty(*group));
 
+        let known: BTreeSet<i32> = descendants.iter().copied().collect();
         let own_session = procfs::session_of(getpid().as_raw_pid());
         for &pid in descendants {
             // The session is read first, because the process may be about to leave ours.

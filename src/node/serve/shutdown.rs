@@ -199,7 +199,12 @@ fn report_unfinished_cleanup(parts: &Parts) {
         return;
     }
 
-    let scope = if machine::is_shutting_down() { ExitScope::Machine } else { ExitScope::Daemon };
+    let scope = if machine::is_shutting_down() {
+        log::warn!("the cleanup is unfinished, and is left to the shutdown of this machine");
+        ExitScope::Machine
+    } else {
+        ExitScope::Daemon
+    };
     parts.driver.deliver(Input::ExitUncleaned(scope));
 }
 

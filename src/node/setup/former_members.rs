@@ -13,11 +13,13 @@ use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 
 use crate::network::backoff::BACKOFF_MAX;
+use crate::network::connect::CONNECT_LIMIT;
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::{session, tls};
 
-/// The time for a member's connection and first message, beyond its longest pause between two dials.
-const MARGIN: Duration = Duration::from_secs(1);
+/// The longest time from one dial of a member to the next. A dial takes its whole limit if this
+/// machine's network has only just come up.
+const LISTEN_FOR: Duration = CONNECT_LIMIT.saturating_add(BACKOFF_MAX);
 /// How soon a member that has been recognized ends the wait.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 /// The maximum number of connections that are examined.
@@ -40,7 +42,7 @@ pub(super) fn refuse_if_dialed(settings: &NodeSettings) -> Result<(), Failure> {
 /// Returns the address of the first member that dials `sockets`. A port that cannot be opened is
 /// reported when the daemon starts.
 fn first_member(sockets: &ListenSockets) -> Result<Option<IpAddr>, Failure> {
-    let deadline = Deadline::after(BACKOFF_MAX + MARGIN);
+    let deadline = Deadline::after(LISTEN_FOR);
     let (found, members) = unbounded();
     let mut callers = 0;
 

@@ -185,7 +185,7 @@ fn call_roll(
     }
 }
 
-/// Returns whether the peer needs an operator, as if it has another secret, name or list.
+/// Returns whether the peer needs an operator, for example because it has another secret or list.
 fn needs_operator(outcome: &RollOutcome) -> bool {
     match outcome {
         RollOutcome::OtherSecret | RollOutcome::OtherName(_) | RollOutcome::UnprovedMember => true,

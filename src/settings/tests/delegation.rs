@@ -91,7 +91,7 @@ fn a_command_that_does_its_work_itself_is_accepted() {
 fn a_shell_that_ends_up_as_such_a_command_is_refused_too() {
     for line in [
         "sh -c 'docker run -e A=$A shop'",
-        "bash -ec 'cd /srv && exec docker compose up'",
+        "bash -ec 'cd /srv && exec docker compose up 2>&1'",
         "su shop -c 'docker run shop'",
         "sudo sh -c 'exec systemctl start shop'",
     ] {

@@ -48,11 +48,11 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
             CMD must stay in the foreground: when CMD ends, its remaining descendants are\n\
             killed. Except with --once, a CMD that quorate could not end is refused, such\n\
             as docker run, or sudo without root.\n\n\
-            The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
-            _CLUSTER, _CLUSTER_ID, _MASTER, _ROLE, _LEASE_MS, _SOCKET and _VERSION. CMD\n\
-            inherits your open files, as with env(1). Signals are forwarded to CMD, and a\n\
-            second SIGTERM kills it. Ctrl-Z does not suspend CMD, and signals that\n\
-            nohup(1) ignores stay ignored.\n\n\
+            The environment has QUORATE_TERM (the fencing token), QUORATE_NODE, _CLUSTER,\n\
+            _CLUSTER_ID, _MASTER, _ROLE, _LEASE_MS, _SOCKET and _VERSION. CMD inherits\n\
+            your open files, as with env(1). Signals are forwarded to CMD, and a second\n\
+            SIGTERM kills it. Ctrl-Z does not suspend CMD, and signals that nohup(1)\n\
+            ignores stay ignored.\n\n\
             CMD runs in its own control group, so that the kernel can kill all its\n\
             processes. If no control group can be created, you get a warning; the daemon\n\
             then searches for leftover processes if both processes of this command are\n\
@@ -69,10 +69,9 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
             for each slot. A slot is the minute, or the period of --per, in which cron ran\n\
             the entry, in UTC. The other nodes wait until CMD has started, and exit with\n\
             0. After --wait (default 10m) they report the slot as missed. A planned end of\n\
-            mastership lets CMD continue for --grace. With --again, the\n\
-            other nodes wait until CMD has ended, and the next master repeats an\n\
-            interrupted run, twice at most. CMD also gets QUORATE_JOB and QUORATE_SLOT.\n\
-            See `quorate job list`.\n\n\
+            mastership lets CMD continue for --grace. With --again, the other nodes wait\n\
+            until CMD has ended, and the next master repeats an interrupted run, twice at\n\
+            most. CMD also gets QUORATE_JOB and QUORATE_SLOT. See `quorate job list`.\n\n\
             With --publish-output, the last five lines of a failed job are stored on every\n\
             node. The job's contacts, all operators, and anybody who can reach a node's\n\
             HTTP port can read them, the latter without a login. Only the secrets that\n\

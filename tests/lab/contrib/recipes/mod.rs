@@ -20,6 +20,7 @@ mod vip_failover;
 mod sd_notify;
 mod service_hook_inits;
 mod shipped_services;
+mod shutdown;
 mod service_hook;
 mod unit_cost;
 mod unit_logs;

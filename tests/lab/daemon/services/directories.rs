@@ -222,7 +222,8 @@ fn another_account_cannot_supply_a_node_yaml_below_a_sticky_directory() {
     let script = r#"
         mkdir volume; mount -t tmpfs -o mode=1777 none volume; mkdir -m 1777 folder; who=anna
         for home in volume folder; do
-            echo "{id: a, advertise: 127.0.0.1:9901, http: off, health: {command: [/bin/touch, $PWD/$home/ran]}}" | as eve tee $home/node.yaml >/dev/null
+            health="health: {command: [/bin/touch, $PWD/$home/ran]}"
+            echo "{id: a, advertise: 127.0.0.1:9901, http: off, $health}" | as eve tee $home/node.yaml >/dev/null
             serve 2>&1 || echo "exit code $?"
             test ! -e $home/ran
 
