@@ -88,21 +88,30 @@ fn a_transfer_whose_backup_hook_fails_is_cancelled_unless_it_is_forced() {
     );
 }
 
-/// F124
+/// F124, R309
 #[test]
-fn a_stopping_daemon_whose_backup_fails_hands_over_raises_an_alarm_and_exits_with_75() {
+fn a_stopping_daemon_whose_backup_fails_exits_with_75_and_is_awaited_until_it_is_confirmed() {
     let (mut hooked, master, _) = with_master("  retries: 0");
     hooked.set_hook_mode(&master, "backup", "fails");
     let seen = hooked.hook_log().len();
 
     assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 75);
-    hooked.await_successor(seen, &master);
 
-    for node in hooked.cluster.nodes.iter().filter(|node| node.name != master) {
+    let others: Vec<_> = hooked.cluster.nodes.iter().filter(|node| node.name != master).collect();
+    for node in &others {
         eventually("the node raises the alarm", || {
             node.ask(&["events", "--json"]).stdout.contains("alarm-not-undone").then_some(())
         });
     }
+    eventually("the winner waits for the unreachable node", || {
+        others[0].ask(&["status"]).stdout.contains("start quorate on").then_some(())
+    });
+    assert!(hooked.hook_log()[seen..].iter().all(|deed| deed.what != "master"));
+
+    eventually("the winner accepts a confirmation", || {
+        others.iter().any(|node| node.ask(&["fence-confirm", &master]).code == 0).then_some(())
+    });
+    hooked.await_successor(seen, &master);
 }
 
 /// F125: the test simulates a hanging disk with a FIFO. Opening a FIFO for writing blocks while it
