@@ -12,6 +12,7 @@ from .history import (
     BROKEN_RELEASE,
     EMPTY_ARGUMENT,
     KILLED,
+    MAIN_YAML,
     Demand,
     History,
     Message,
@@ -52,6 +53,7 @@ LOST_ADDRESS: tuple[tuple[float, set[int]], ...] = ((0, {0}), (50, set()), (250,
 DOWN = incident("service main", 62, 265, "main is DOWN on all nodes")
 BRAVO = incident("node bravo", 80, 260)
 FAILED = incident("finding start-failed of main", 200, 260)
+CLASH = incident("finding not-reloaded/services/main on bravo", 80, 260)
 DROPPED = [Demand(0, frozenset({ADDRESS})), Demand(40, frozenset({None}))]
 
 # The rule that each history violates, or None.
@@ -80,6 +82,8 @@ EXAMPLES: dict[str, tuple[int | None, History]] = {
     "the wrong node": (3, history(*incident("node charlie", 80, 260), fault=(ABSENT, 40, 250))),
     "a release that has failed": (None, history(*FAILED, fault=(BROKEN_RELEASE, 40, 60))),
     "an invented failure": (3, history(*FAILED)),
+    "a main.yaml that awaits a restart": (None, history(*CLASH, fault=(MAIN_YAML, 40, 250))),
+    "an invented main.yaml": (3, history(*CLASH)),
     "an unknown alert": (3, history(*incident("finding address-unanswered of main", 80, 260))),
     "no program at the end": (4, history(runs=((0, 290),))),
     "the wrong release at the end": (4, replace(history(), serving=[Worker("alpha", "old/1", 0, NOW)])),

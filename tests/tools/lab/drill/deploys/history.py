@@ -12,6 +12,7 @@ from ...ticks import Worker
 
 # The kinds of `Fault`. A node is ABSENT while its daemon does not run, or runs without its state.
 ABSENT, KILLED, EMPTY_ARGUMENT, BROKEN_RELEASE = "absent", "killed", "empty argument", "broken release"
+MAIN_YAML = "main.yaml beside the command line"
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Sequence
 from ...hosts import NAMES
 from ...ticks import SILENCE_S, Worker
 from ..rules import Violation
-from .history import ABSENT, BROKEN_RELEASE, EMPTY_ARGUMENT, KILLED, History, Message
+from .history import ABSENT, BROKEN_RELEASE, EMPTY_ARGUMENT, KILLED, MAIN_YAML, History, Message
 
 Period = tuple[float, float]
 
@@ -125,6 +125,8 @@ def has_cause(history: History, alert: Message) -> bool:
         return alert.subject.removeprefix("node ") in lost
     if alert.subject.startswith(("service ", "quorum")):
         return was_down(history, alert.at)
+    if alert.subject.startswith("finding not-reloaded/services/main"):
+        return any(it.kind == MAIN_YAML for it in recent)
     if alert.subject.startswith(WOULD_FAIL):
         return any(it.kind == BROKEN_RELEASE for it in recent)
     # service-reference.md: this finding outlasts the rollback, until the service has worked on that node.

@@ -20,6 +20,7 @@ from .history import (
     BROKEN_RELEASE,
     EMPTY_ARGUMENT,
     KILLED,
+    MAIN_YAML,
     Demand,
     History,
     Message,
@@ -114,6 +115,7 @@ class Site:
             self.record(ABSENT, it.name, not it.has_started() or it.started_with.folder != self.first_folder)
             self.record(EMPTY_ARGUMENT, it.name, it.started_with.has_empty_argument and it.has_started())
             self.record(BROKEN_RELEASE, it.name, it.version.release.is_broken)
+            self.record(MAIN_YAML, it.name, it.version.has_main_yaml)
             if it.is_running:
                 self.record(KILLED, it.name, False)
 
