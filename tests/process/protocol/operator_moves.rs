@@ -60,7 +60,9 @@ fn a_step_down_survives_restarts_of_all_daemons_until_it_is_revoked() {
     let mut cluster = Cluster::of(3);
     cluster.make_master("alpha");
     cluster.node("alpha").ask(&["step-down", "--for", "10m"]).printed();
-    cluster.await_settled_on("bravo", &["alpha", "charlie"]);
+    // The successor is charlie if alpha has not yet heard that bravo is ready.
+    let (successor, _) = cluster.await_settled();
+    assert_ne!(successor, "alpha");
 
     // After its step-down, alpha does not run for election for ten minutes. This closure returns
     // how much of that time is left.
