@@ -53,22 +53,25 @@ fn a_master_whose_daemon_exits_after_a_failed_stop_is_awaited_until_it_has_clean
     let mut scene = ServiceCluster::new();
     let old = scene.start(WITH_STOP);
     let name = scene.name(old).to_owned();
-    let shop = Shop::with_webhook(scene.node(old), |_| "watch: {nodes: 10s}\n".to_owned());
+    // On a busy machine, the time between the founding and the start would be told as a blackout.
+    let shop =
+        Shop::with_webhook(scene.node(old), |_| "watch: {nodes: 10s, quorum: off}\n".to_owned());
     fs::write(scene.file("steps"), "").unwrap();
 
     let fault = format!("fail-{name}-a-stop");
     scene.order(&fault);
     scene.cluster.node(&name).end(Signal::TERM);
-    let finding = eventually("the winner waits for the unreachable node", || {
-        let status = scene.status((old + 1) % 3)?;
-        status.findings.into_iter().find(|it| it.advice.starts_with("start quorate on"))
-    });
-    assert!(finding.advice.contains(&format!("quorate fence-confirm {name}")), "{finding:?}");
     let alert = shop.await_alerts(&["down"])[0].1.to_string();
     assert!(
         alert.contains("waits and starts nothing") && alert.contains("fence-confirm"),
         "{alert}"
     );
+
+    let finding = eventually("the winner waits for the unreachable node", || {
+        let status = scene.status((old + 1) % 3)?;
+        status.findings.into_iter().find(|it| it.advice.starts_with("start quorate on"))
+    });
+    assert!(finding.advice.contains(&format!("quorate fence-confirm {name}")), "{finding:?}");
     let steps = whole_lines(scene.file("steps")).unwrap();
     assert!(!steps.contains("a start"), "{steps}");
 
