@@ -15,7 +15,15 @@ from collections.abc import Iterable, Sequence
 from ...hosts import NAMES
 from ...ticks import SILENCE_S, Worker
 from ..rules import Violation
-from .history import ABSENT, BROKEN_RELEASE, EMPTY_ARGUMENT, KILLED, MAIN_YAML, History, Message
+from .history import (
+    ABSENT,
+    BROKEN_RELEASE,
+    EMPTY_ARGUMENT,
+    KILLED,
+    MAIN_YAML,
+    History,
+    Message,
+)
 
 Period = tuple[float, float]
 
