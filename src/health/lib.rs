@@ -6,6 +6,7 @@
 
 pub mod command;
 pub mod tcp;
+pub mod mysql;
 pub mod process;
 pub mod unit;
 pub mod schedule;

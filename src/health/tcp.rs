@@ -10,7 +10,7 @@ use quorate_system::connect::{Race, RaceEvent};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 
-use super::{ClientError, FailedAttempt, ProbeFinding};
+use super::{ClientError, FailedAttempt, ProbeFinding, mysql};
 
 /// Probes one TCP target. The host name is resolved by getaddrinfo(3), which has no timeout and
 /// therefore runs on a separate thread.
@@ -23,7 +23,11 @@ pub struct TcpConnector {
 
 impl TcpConnector {
     pub fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
-        self.open(target, deadline).map(|_| "connected".into())
+        let socket = self.open(target, deadline)?;
+        if target.port == mysql::PORT {
+            mysql::close(socket, Vec::new(), deadline);
+        }
+        Ok("connected".into())
     }
 
     /// Connects to `target`, and returns a non-blocking socket.

@@ -107,6 +107,15 @@ impl<'a> Stream<'a> {
         self.socket.tcp.local_addr().ok()
     }
 
+    /// Returns the socket of a connection without TLS, and the bytes that have been received but not
+    /// yet consumed.
+    pub(crate) fn into_socket(mut self) -> Result<(TcpStream, Vec<u8>), ClientError> {
+        // A field cannot be moved out of a type that implements `Drop`.
+        let socket = self.socket.tcp.try_clone();
+        let socket = socket.map_err(|error| ClientError::io("cannot keep the socket", &error))?;
+        Ok((socket, std::mem::take(&mut self.buffer)))
+    }
+
     /// Performs the TLS handshake with `host`.
     pub fn start_tls(&mut self, host: &str) -> Result<(), ClientError> {
         self.start_tls_for(host, &[])

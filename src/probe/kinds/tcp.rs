@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use quorate_health::mysql;
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::Deadline;
 
@@ -55,10 +56,29 @@ pub(super) fn probe(
         stream.write_all(text.as_bytes())?;
     }
 
-    if evidence.probe.expect.has_text_conditions() {
-        return await_answer(&mut stream, watch, client.deadline, evidence);
-    }
+    let finding = if evidence.probe.expect.has_text_conditions() {
+        await_answer(&mut stream, to, watch, client.deadline, evidence)
+    } else {
+        confirm_connection(&mut stream)
+    };
 
+    if may_be_mysql(to) {
+        // The latency excludes the login.
+        evidence.round_trip.get_or_insert_with(|| watch.elapsed());
+        let (socket, unread) = stream.into_socket()?;
+        mysql::close(socket, [&evidence.answer[..], &unread].concat(), client.deadline);
+    }
+    finding
+}
+
+/// Returns whether the probe could leave a MySQL server with an unfinished handshake. A probe that
+/// sends something has its own dialogue with the server.
+fn may_be_mysql(to: &TcpProbe) -> bool {
+    to.address.port == mysql::PORT && to.send.is_none() && !to.has_tls && to.starttls.is_none()
+}
+
+/// Ends a probe that expects no text, and describes its connection.
+fn confirm_connection(stream: &mut Stream<'_>) -> ProbeFinding {
     stream.finish()?;
     Ok(match &stream.trace.chain_end {
         Some(end) => format!("{} expires at {}", end.member, certificate::date(end.expiry)),
@@ -77,6 +97,7 @@ pub(super) fn probe(
 /// `watch` has been running since the connection attempt began.
 fn await_answer(
     stream: &mut Stream<'_>,
+    to: &TcpProbe,
     watch: Stopwatch,
     deadline: Deadline,
     evidence: &mut Evidence<'_>,
@@ -98,10 +119,14 @@ fn await_answer(
         };
         evidence.answer.extend_from_slice(&more);
 
+        // A MySQL server sends nothing after its greeting, and gives up on a client that waits.
+        let is_greeting = may_be_mysql(to) && mysql::is_greeting(&evidence.answer);
+        let has_ended = more.is_empty() || is_greeting;
+
         // During the short wait for the remainder of the answer, do not check the conditions after
         // every chunk, because that would use up the time. Check them only when the answer has
         // ended or has reached its size limit.
-        if is_reading_remainder && !more.is_empty() && evidence.answer.len() < ANSWER_BYTES_MAX {
+        if is_reading_remainder && !has_ended && evidence.answer.len() < ANSWER_BYTES_MAX {
             continue;
         }
 
@@ -110,11 +135,10 @@ fn await_answer(
             return Err(ClientError::remote("the server closed the connection without an answer"));
         }
 
-        // Stop reading if the answer has ended (`more` is empty), or if more text cannot change the
-        // result.
+        // Stop reading if the answer has ended, or if more text cannot change the result.
         let has_expected = conditions::has_expected_text(expect, &text);
         let is_met = has_expected && expect.ignores_end();
-        if is_met || conditions::has_forbidden_text(expect, &text) || more.is_empty() {
+        if is_met || conditions::has_forbidden_text(expect, &text) || has_ended {
             return evidence.check_answer().map(|()| "the answer is as expected".into());
         }
 

@@ -5,6 +5,7 @@
 
 mod harness;
 mod http;
+mod mysql;
 mod processes;
 mod resolver;
 mod tcp;
