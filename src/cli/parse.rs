@@ -189,6 +189,7 @@ impl CommandLine {
             Some(_) => parser.value().map_err(|error| self.args.error(error.to_string()))?,
             None => OsString::new(),
         };
+        let value = as_typed(value);
         match self.args.flags.get_mut(flag.long) {
             None => drop(self.args.flags.insert(flag.long, value)),
             Some(list) if flag.is_repeatable => list.extend([",".into(), value]),
@@ -227,9 +228,15 @@ impl CommandLine {
         if self.args.operands.len() == max_operands {
             return Err(self.args.error(format!("unexpected argument {}", word.to_string_lossy())));
         }
-        self.args.operands.push(word);
+        self.args.operands.push(as_typed(word));
         Ok(())
     }
+}
+
+/// Removes the zero-width space that follows each `@` in a chat message, where it prevents a
+/// mention. A name such as `postgresql@15-main` can thus be pasted from an alert.
+fn as_typed(word: OsString) -> OsString {
+    word.into_string().map_or_else(|word| word, |text| text.replace("@\u{200b}", "@").into())
 }
 
 /// Returns what the command operates on. A command that normally only reads local files changes the

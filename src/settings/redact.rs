@@ -5,6 +5,10 @@ use base64ct::{Base64Unpadded, Encoding};
 /// Any run of this many consecutive bytes of a secret is redacted. Matching only whole secrets is
 /// not enough, since a server may quote just a part, or escape some characters.
 const FRAGMENT_BYTES: usize = 8;
+/// Parts that all webhook URLs of Discord, Slack or Teams have in common. They reveal nothing, and
+/// the same words occur in the error messages of these providers.
+const COMMON_URL_PARTS: [&str; 5] =
+    ["webhooks/", "services/", "workflows/", "triggers/", "api-version="];
 
 /// Replaces each of `secrets` in `text` by `<secret>`. A secret is recognized verbatim, in Base64,
 /// and escaped for a URL, JSON or HTML.
@@ -41,20 +45,31 @@ fn secret_bytes(text: &str, secrets: &[String]) -> Vec<bool> {
 
     let mut is_secret = vec![false; text.len()];
     let secrets = secrets.iter().map(|secret| secret.trim()).filter(|secret| !secret.is_empty());
-    for form in secrets.flat_map(encodings) {
-        let form = form.as_bytes().to_ascii_lowercase();
-        for fragment in form.windows(form.len().min(FRAGMENT_BYTES)) {
-            // Mark every occurrence of the fragment in `text`. All occurrences are adjacent in the
-            // sorted index.
-            let first = index.partition_point(|(part, _)| *part < fragment);
-            for (_, at) in index[first..].iter().take_while(|(part, _)| part.starts_with(fragment))
-            {
-                is_secret[*at..at + fragment.len()].fill(true);
+    for secret in secrets {
+        let common = common_fragments(secret);
+        for form in encodings(secret) {
+            let form = form.as_bytes().to_ascii_lowercase();
+            let fragments = form.windows(form.len().min(FRAGMENT_BYTES));
+            for fragment in fragments.filter(|it| !common.contains(it)) {
+                // Mark every occurrence of the fragment in `text`. All occurrences are adjacent in
+                // the sorted index.
+                let first = index.partition_point(|(part, _)| *part < fragment);
+                let found =
+                    index[first..].iter().take_while(|(part, _)| part.starts_with(fragment));
+                for (_, at) in found {
+                    is_secret[*at..at + fragment.len()].fill(true);
+                }
             }
         }
     }
 
     is_secret
+}
+
+/// Returns the fragments of `secret` that lie within one of [`COMMON_URL_PARTS`].
+fn common_fragments(secret: &str) -> Vec<&'static [u8]> {
+    let parts = COMMON_URL_PARTS.into_iter().filter(|part| secret.contains(part));
+    parts.flat_map(|part| part.as_bytes().windows(FRAGMENT_BYTES)).collect()
 }
 
 /// Returns the forms in which `secret` may appear: verbatim, escaped for HTML, JSON or a URL, and

@@ -41,6 +41,19 @@ const PATH_BYTES_MIN: usize = 6;
 /// dropped.
 const EXCERPT_BYTES_MAX: usize = 2048;
 
+/// A request that did not deliver its message.
+pub(super) struct FailedRequest {
+    pub(super) failure: SendFailure,
+    /// The body of the response, or empty if there was none. It may contain secrets.
+    pub(super) answer: String,
+}
+
+impl From<SendFailure> for FailedRequest {
+    fn from(failure: SendFailure) -> Self {
+        Self { failure, answer: String::new() }
+    }
+}
+
 pub(super) struct Attempt<'a> {
     pub(super) context: &'a SendContext<'a>,
     transport: &'a Transport,
@@ -211,6 +224,11 @@ impl<'a> Attempt<'a> {
     ///
     /// A redirect is a failure, because following it would pass the credentials to another server.
     pub(super) fn send(&self, request: ProviderRequest) -> Result<String, SendFailure> {
+        self.exchange(request).map_err(|failed| failed.failure)
+    }
+
+    /// Like `send`, but also returns the body of a response that refuses the request.
+    pub(super) fn exchange(&self, request: ProviderRequest) -> Result<String, FailedRequest> {
         let ProviderRequest { method, head, body, confirmation } = request;
         let head =
             if body.is_empty() { head } else { head.with("Content-Type", "application/json") };
@@ -218,13 +236,14 @@ impl<'a> Attempt<'a> {
         let request = HttpRequest { method, url, headers, body: body.as_bytes() };
 
         if self.collects_routes() {
-            return self.add_route(&url.host, url.port).map(|()| String::new());
+            self.add_route(&url.host, url.port)?;
+            return Ok(String::new());
         }
         let (client, deadline) = self.client()?;
 
         if self.is_probe() {
-            let reached = http::reach(client, &request);
-            return reached.map(|()| String::new()).map_err(|it| self.interrupted(&it));
+            http::reach(client, &request).map_err(|it| self.interrupted(&it))?;
+            return Ok(String::new());
         }
 
         // If the request was sent completely but no response arrived, the message may have been
@@ -243,7 +262,8 @@ impl<'a> Attempt<'a> {
         if is_2xx && (confirmation.is_in(&text) || !keeps(MonitorRule::ConfirmedAnswer)) {
             return Ok(text.into_owned());
         }
-        Err(self.failure_of(&head, &response, &text))
+        let failure = self.failure_of(&head, &response, &text);
+        Err(FailedRequest { failure, answer: text.into_owned() })
     }
 
     /// Turns an HTTP `response` that does not confirm the delivery into a `SendFailure` of the

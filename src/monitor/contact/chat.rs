@@ -29,7 +29,17 @@ pub(super) fn send(
     wording: &Wording<'_>,
     provider: &dyn ChatProvider,
 ) -> Result<(), SendFailure> {
-    attempt.send(provider.request(&Outgoing { attempt, wording })?).map(drop)
+    let message = Outgoing { attempt, wording };
+    let Err(failed) = attempt.exchange(provider.request(&message)?) else { return Ok(()) };
+    let Some(moved) = provider.moved_to(&failed.answer) else { return Err(failed.failure) };
+
+    let name = &wording.contact.name;
+    log::warn!(
+        "the chat of the contact {name} has a new id, to which the message is sent; to store the \
+         id, run `quorate contact set {name} {}`",
+        moved.setting
+    );
+    attempt.send(moved.provider.request(&message)?).map(drop)
 }
 
 /// The message that a provider turns into its request.

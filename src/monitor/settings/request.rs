@@ -139,7 +139,7 @@ impl Confirmation {
 }
 
 /// Parses a response as JSON. Returns `Value::Null` if it is invalid or too large.
-fn parse_json(body: &str) -> Value {
+pub(super) fn parse_json(body: &str) -> Value {
     if body.len() > JSON_BYTES_MAX {
         return Value::Null;
     }

@@ -238,3 +238,20 @@ fn a_rename_replaces_every_reference() {
     assert_eq!(after("contact set ops name=team"), document("db", "team"));
     assert!(after("contact set devops name=team --no-default").contains("# stays\nwatch"));
 }
+
+#[test]
+fn only_a_url_at_discord_without_a_version_gets_one() {
+    use quorate_monitor::settings::providers::discord::name_api_version;
+    use quorate_probe::settings::url::Url;
+
+    for (host, path, expected) in [
+        ("discord.com", "/api/webhooks/1/t?thread_id=2", "/api/v10/webhooks/1/t?thread_id=2"),
+        ("ptb.discordapp.com", "/api/webhooks/1/t", "/api/v10/webhooks/1/t"),
+        ("discord.com", "/api/v9/webhooks/1/t", "/api/v9/webhooks/1/t"),
+        ("notdiscord.com", "/api/webhooks/1/t", "/api/webhooks/1/t"),
+    ] {
+        let mut url = Url::parse(&format!("https://{host}{path}")).unwrap();
+        name_api_version(&mut url);
+        assert_eq!(url.path, expected);
+    }
+}

@@ -2,6 +2,7 @@
 //! (<https://discord.com/developers/docs/resources/webhook>).
 
 use quorate_alerting::message::SendFailure;
+use quorate_probe::settings::url::Url;
 use quorate_settings::keys::Secrecy;
 use serde_json::json;
 
@@ -37,6 +38,7 @@ struct Discord(HttpReceiver);
 impl ChatProvider for Discord {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
         let mut head = message.head(&self.0)?.with("User-Agent", USER_AGENT);
+        name_api_version(&mut head.url);
         // Without `wait`, Discord returns neither the stored message nor an error.
         let path = &mut head.url.path;
         *path += if path.contains('?') { "&wait=true" } else { "?wait=true" };
@@ -61,5 +63,17 @@ impl ChatProvider for Discord {
             // which has an `id` ("Execute Webhook" in its API reference).
             confirmation: Confirmation::JsonOrBare(|stored| !stored["id"].is_null()),
         })
+    }
+}
+
+/// Selects version 10 of the API, if `url` is at Discord and names no version. The default is
+/// version 6, whose `Retry-After` counts milliseconds instead of seconds ("API Versioning" in
+/// Discord's reference, and its change log for version 8). Other servers that accept Discord's
+/// messages may lack the versioned path.
+pub(crate) fn name_api_version(url: &mut Url) {
+    let host = format!(".{}", url.host.trim_end_matches('.').to_ascii_lowercase());
+    let is_discord = [".discord.com", ".discordapp.com"].iter().any(|it| host.ends_with(it));
+    if is_discord && let Some(webhook) = url.path.strip_prefix("/api/webhooks/") {
+        url.path = format!("/api/v10/webhooks/{webhook}");
     }
 }

@@ -8,7 +8,7 @@ pub mod email;
 pub mod webhook;
 mod ntfy;
 mod slack;
-mod discord;
+pub(crate) mod discord;
 mod teams;
 mod telegram;
 mod matrix;
@@ -142,6 +142,20 @@ impl PartialEq for ChatService {
 /// incidents.
 pub trait ChatProvider: Any + Debug + Send + Sync {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure>;
+
+    /// Returns the chat that has replaced the configured one, if the provider's `refusal` of a
+    /// message names one.
+    fn moved_to(&self, _refusal: &str) -> Option<MovedChat> {
+        None
+    }
+}
+
+/// A chat that has replaced the one in a contact's settings.
+pub struct MovedChat {
+    /// The same provider, with the new chat.
+    pub provider: Box<dyn ChatProvider>,
+    /// The `KEY=VALUE` that updates the contact.
+    pub setting: String,
 }
 
 /// A message from which a chat provider builds its request. It also gives access to the secrets

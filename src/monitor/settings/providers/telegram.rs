@@ -7,10 +7,11 @@ use quorate_settings::keys::{Mapping, Type, ValueType, keys, mapping, whole};
 use serde_json::json;
 
 use super::{
-    ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, TEXT_BYTES_MAX, Urgency,
+    ChatMessage, ChatProvider, ContactChannel, MovedChat, Provider, SEE_MANUAL, TEXT_BYTES_MAX,
+    Urgency,
 };
 use crate::settings::escape::Syntax;
-use crate::settings::request::{Confirmation, HttpReceiver, ProviderRequest, SERVER};
+use crate::settings::request::{Confirmation, HttpReceiver, ProviderRequest, SERVER, parse_json};
 
 pub(super) const PROVIDER: Provider = Provider::new(
     "telegram",
@@ -24,7 +25,7 @@ const MAPPING: Mapping = Mapping::new("contacts.telegram", &[Telegram::KEYS]);
 const CHAT: Type<String> = Type::new(ValueType::Verbatim, |field| field.hex().map(str::to_owned));
 
 keys! {
-    #[derive(PartialEq, Debug)]
+    #[derive(Clone, PartialEq, Debug)]
     struct Telegram {
         /// The bot's token.
         #[label = "Bot token"]
@@ -67,5 +68,13 @@ impl ChatProvider for Telegram {
             // Bot API documentation).
             confirmation: Confirmation::Json(|response| response["ok"] == true),
         })
+    }
+
+    /// A group gets a new id when Telegram turns it into a supergroup. A message to the old id is
+    /// refused with the new one (`ResponseParameters` of the Bot API, as aiogram documents it).
+    fn moved_to(&self, refusal: &str) -> Option<MovedChat> {
+        let chat = parse_json(refusal)["parameters"]["migrate_to_chat_id"].as_i64()?;
+        let provider = Box::new(Self { chat: chat.to_string(), ..self.clone() });
+        Some(MovedChat { provider, setting: format!("telegram.chat={chat}") })
     }
 }

@@ -236,3 +236,43 @@ fn a_token_that_a_provider_quotes_is_removed_from_the_failure() {
     let failure = Sender::to(&mock.at("webhook: {url: URL, token: canary-0123}")).failure();
     assert_has(&failure.reason, &["unknown token <secret>"]);
 }
+
+#[test]
+fn an_error_keeps_the_words_that_every_url_of_the_provider_has() {
+    let words = "Webhooks, services, workflows and triggers need an api-version";
+    for (provider, path) in [
+        ("discord", "/api/webhooks/1/TOKEN"),
+        ("slack", "/services/T0/B0/TOKEN"),
+        ("teams", "/workflows/1/triggers/manual/paths/invoke?api-version=1&sig=TOKEN"),
+    ] {
+        let mock =
+            StubServer::http(move |it| response(400, "", &format!("{words}: {}", it.line())));
+        let keys = mock.at(&format!("{provider}: \"URL{path}\"")).replace("TOKEN", TOKEN);
+
+        let reason = Sender::to(&keys).failure().reason;
+        assert_has(&reason, &[words, "<secret>"]);
+        assert!(!reason.contains("c4n4ry") && !reason.contains("6789"), "{reason}");
+    }
+
+    // Such a word is still hidden if it is the secret.
+    let mock = StubServer::http(move |_| response(400, "", words));
+    let reason = Sender::to(&mock.at("ntfy: {url: URL/a, token: workflows}")).failure().reason;
+    assert_has(&reason, &["services, <secret> and"]);
+}
+
+#[test]
+fn telegram_gets_a_message_once_more_if_the_group_has_a_new_id() {
+    let moved = r#"{"ok":false,"parameters":{"migrate_to_chat_id":-1001234567890}}"#;
+    let mock = StubServer::http(move |request| match &*request.text("/chat_id") {
+        "-1001234567890" => response(200, "", r#"{"ok":true}"#),
+        _ => response(400, "", moved),
+    });
+    PROVIDERS[TELEGRAM].sender(&mock).assert_delivers(&[down(1)]);
+    assert_eq!(mock.all().len(), 2);
+
+    for (refusal, requests) in [(moved, 2), (r#"{"ok":false}"#, 1)] {
+        let mock = StubServer::http(move |_| response(400, "", refusal));
+        assert_eq!(PROVIDERS[TELEGRAM].sender(&mock).failure().kind, Rejected);
+        assert_eq!(mock.all().len(), requests);
+    }
+}
