@@ -10,7 +10,9 @@
 //! master (R44).
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::path::Path;
 use std::sync::OnceLock;
 
 use quorate_protocol::membership::Membership;
@@ -51,7 +53,13 @@ pub struct Extension {
     pub read_service_test: fn(&Table<'_>) -> Result<ServiceTest, ConfigError>,
     /// Converts an international domain name to ASCII.
     pub international_name: fn(&str) -> Option<String>,
+    /// Implements [`merge_uptime`].
+    pub merge_uptime: fn(&Path, &UptimeFiles) -> Result<(), String>,
 }
+
+/// The contents of the files of an uptime history, by name. The names come from a backup, and must
+/// never be used as paths.
+pub type UptimeFiles = BTreeMap<String, Vec<u8>>;
 
 type ReadSections = fn(&Table<'_>, &SectionContext<'_>) -> Result<Box<dyn Sections>, ConfigError>;
 
@@ -137,6 +145,12 @@ pub fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
 /// `before`. This includes the time-dependent warnings from [`Sections::warnings_at`].
 pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
     (installed()?.new_warning)(before, after, now_ms)
+}
+
+/// Merges `files` into the uptime history in `state_dir`, which no daemon may be using.
+pub fn merge_uptime(state_dir: &Path, files: &UptimeFiles) -> Result<(), String> {
+    let extension = installed().ok_or_else(|| format!("it {NEEDS_FULL_BUILD}"))?;
+    (extension.merge_uptime)(state_dir, files)
 }
 
 /// Returns the declaration of the top-level monitoring key `name`. Always returns `None` in a build

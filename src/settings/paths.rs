@@ -16,6 +16,8 @@ pub const SYSTEM_CONFIG: &str = "/etc/quorate/node.yaml";
 pub const SYSTEM_STATE_DIR: &str = "/var/lib/quorate";
 /// The state file's name in the state directory.
 pub const STATE_FILE: &str = "state";
+/// The folder of the uptime history, within the state directory.
+pub const UPTIME_FOLDER: &str = "uptime";
 
 /// The command-line flags that override paths.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

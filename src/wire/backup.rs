@@ -1,15 +1,18 @@
-//! The format of a backup file, which holds the cluster's replicated state. Like a state file, it
-//! has a header line with the format version and a checksum, followed by one line of JSON.
+//! The format of a backup file, which holds the cluster's replicated state and the uptime history.
+//! Like a state file, it has a header line with the format version and a checksum, followed by one
+//! line of JSON.
 //!
 //! A backup contains neither the node's private key nor its vote or storage id, so a node that is
 //! restored from it cannot impersonate the node that was backed up.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_protocol::durable::{Document, Durable};
 use quorate_protocol::encoding::nanoseconds;
 use quorate_protocol::types::{ClusterId, NodeId, Term};
+use quorate_settings::extension::UptimeFiles;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::ConfigParser;
@@ -18,6 +21,9 @@ use crate::state_metadata::{Former, StateMetadata};
 
 /// The format version that this release writes, and the only one that it reads.
 pub const VERSION: u32 = 1;
+
+/// The content of the `Request::Monitor` that makes a daemon write its uptime history to disk.
+pub const SAVE_UPTIME: &str = "save-uptime";
 
 const MAGIC: &str = "quorate-backup";
 
@@ -46,11 +52,13 @@ pub struct Backup {
     /// The voters that this node could not dial. It could talk to them only over connections that
     /// they opened.
     pub undialable: BTreeSet<NodeId>,
+    /// The node's uptime history.
+    pub uptime: UptimeFiles,
 }
 
 /// The serialized form of `Backup`.
 #[derive(Serialize, Deserialize)]
-struct Content {
+struct Content<'a> {
     cluster: ClusterId,
     generation: u64,
     node: NodeId,
@@ -64,11 +72,14 @@ struct Content {
     formers: Vec<Former>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     undialable: BTreeSet<NodeId>,
+    #[serde(default, skip_serializing_if = "UptimeFiles::is_empty", with = "base64_files")]
+    uptime: Cow<'a, UptimeFiles>,
 }
 
 impl Backup {
     /// Creates a backup from a node's state. It omits the parts that are specific to the node's
-    /// disk, such as the vote and the storage id. `made` is the current wall-clock time.
+    /// disk, such as the vote and the storage id. `made` is the current wall-clock time. The
+    /// uptime history is empty.
     pub fn of(durable: &Durable, metadata: &StateMetadata, made: String) -> Self {
         Self {
             cluster: durable.identity.cluster,
@@ -81,6 +92,7 @@ impl Backup {
             promise_high_water: durable.promise_high_water,
             formers: metadata.formers().cloned().collect(),
             undialable: metadata.undialable.clone(),
+            uptime: UptimeFiles::new(),
         }
     }
 
@@ -103,13 +115,14 @@ impl Backup {
             promise_high_water: self.promise_high_water,
             formers: self.formers.clone(),
             undialable: self.undialable.clone(),
+            uptime: Cow::Borrowed(&self.uptime),
         };
         record::seal(MAGIC, VERSION, &content)
     }
 
     /// Decodes the output of [`Backup::encode`].
     pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Self, RecordError> {
-        let content: Content = record::unseal(MAGIC, VERSION, bytes)?;
+        let content: Content<'_> = record::unseal(MAGIC, VERSION, bytes)?;
         let accepted = content.accepted.document(None, parse_config)?;
         let committed = content.committed.document(None, parse_config)?;
 
@@ -125,6 +138,34 @@ impl Backup {
             promise_high_water: content.promise_high_water,
             formers: content.formers,
             undialable: content.undialable,
+            uptime: content.uptime.into_owned(),
         })
+    }
+}
+
+/// Serializes each file as a string in Base64. The files can be large, so they are converted one at
+/// a time.
+mod base64_files {
+    use std::borrow::Cow;
+    use std::collections::BTreeMap;
+
+    use base64ct::{Base64, Encoding};
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::UptimeFiles;
+
+    pub(super) fn serialize<S: Serializer>(files: &UptimeFiles, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(files.iter().map(|(name, bytes)| (name, Base64::encode_string(bytes))))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Cow<'static, UptimeFiles>, D::Error> {
+        let mut files = UptimeFiles::new();
+        for (name, text) in BTreeMap::<String, &str>::deserialize(from)? {
+            files.insert(name, Base64::decode_vec(text).map_err(D::Error::custom)?);
+        }
+        Ok(Cow::Owned(files))
     }
 }

@@ -165,9 +165,10 @@ pub(crate) fn seal(magic: &str, version: u32, content: &impl Serialize) -> Vec<u
 /// Terminates `content` with a line feed, and prepends a header line with its checksum.
 fn sealed(magic: &str, version: u32, mut content: Vec<u8>) -> Vec<u8> {
     content.push(b'\n');
-    let mut bytes = format!("{magic} {version} {}\n", hash_of(&content)).into_bytes();
-    bytes.extend_from_slice(&content);
-    bytes
+    let header = format!("{magic} {version} {}\n", hash_of(&content));
+    // Insert the header in place, because a backup can be too large to be held twice.
+    content.splice(..0, header.into_bytes());
+    content
 }
 
 /// Decodes the output of [`encode`].

@@ -1,12 +1,17 @@
 //! The offline commands for recovering from a lost disk or a lost majority of voters. This module
-//! only parses their arguments; `quorate_node::setup::recovery` implements them.
+//! parses their arguments; `quorate_node::setup::recovery` implements them.
 
 use std::path::PathBuf;
 
 use quorate_node::setup::init::conclude;
 use quorate_node::setup::recovery;
+use quorate_settings::extension;
+use quorate_settings::paths::ResolvedPath;
+use quorate_wire::backup::SAVE_UPTIME;
+use quorate_wire::control::Request;
 
 use crate::args::{Args, UsageError};
+use crate::client::{ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::Recovery;
 use crate::command::{CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 
@@ -23,9 +28,9 @@ const STATE_EXITS: &[(u8, &str)] = &[
 
 pub(super) const BACKUP: CommandSpec = CommandSpec {
     operand: Operand::One("FILE"),
-    about: "Writes the committed cluster.yaml, its position, and what a recovery needs to\n\
-            know into FILE, with mode 0600 and a checksum. It contains no key, and nothing\n\
-            of this node's own identity. It reads the state file, whether or not the\n\
+    about: "Writes the committed cluster.yaml, its position, the uptime history, and what a\n\
+            recovery needs to know into FILE, with mode 0600 and a checksum. It contains no\n\
+            key, and nothing of this node's own identity. It works whether or not the\n\
             daemon is running. If FILE exists, it has to be a backup, or empty.",
     exits: STATE_EXITS,
     examples: "quorate backup shop.backup",
@@ -34,7 +39,31 @@ pub(super) const BACKUP: CommandSpec = CommandSpec {
 
 fn backup(args: &mut Args) -> Parsed {
     let file = file(args)?;
-    action(move |paths, _| Ok(conclude(recovery::backup(paths, &file))))
+    action(move |paths, _| {
+        let saved = save_uptime(&paths.socket);
+        let output = recovery::backup(paths, &file).map(|mut output| {
+            if let Err(error) = saved {
+                let note = "the backup may lack the last 15 minutes of the uptime history";
+                output.notes.push(format!("{note}: {}", error.into_final()));
+            }
+            output
+        });
+        Ok(conclude(output))
+    })
+}
+
+/// Makes this node's daemon, if one is running, write the uptime history that it has in memory.
+fn save_uptime(socket: &ResolvedPath) -> Result<(), ClientError> {
+    if !extension::is_full() {
+        return Ok(());
+    }
+
+    let mut client = match Client::connect(socket, ANSWER_LIMIT) {
+        Err(ClientError::NotRunning(_) | ClientError::OtherNode(_)) => return Ok(()),
+        client => client?,
+    };
+    client.send(&Request::Monitor { request: SAVE_UPTIME.into() })?;
+    client.receive().map(drop)
 }
 
 pub(super) const RESTORE: CommandSpec = CommandSpec {

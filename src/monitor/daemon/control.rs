@@ -52,6 +52,9 @@ pub enum MonitorRequest {
     SendUnsaved(String, String),
     /// Changes the incident record. The daemon fills in the author. Returns no report.
     Record(MonitorCommand),
+    /// Writes the uptime history to disk, for a backup. Returns no report. The command knows this
+    /// request as [`quorate_wire::backup::SAVE_UPTIME`].
+    SaveUptime,
 }
 
 impl From<MonitorRequest> for Request {
@@ -67,9 +70,11 @@ impl MonitorRequest {
             Self::Checks | Self::Check(_) | Self::Incidents(_) | Self::Uptimes(..) => {
                 Permission::Read
             }
-            Self::Probe(_, None) | Self::Send(..) | Self::SendWarning(..) | Self::Record(_) => {
-                Permission::Operate
-            }
+            Self::SaveUptime
+            | Self::Probe(_, None)
+            | Self::Send(..)
+            | Self::SendWarning(..)
+            | Self::Record(_) => Permission::Operate,
             // These requests need the admin permission, because a client that supplies its own
             // cluster.yaml can choose any target, command and secret file.
             Self::Probe(_, Some(_)) | Self::SendUnsaved(..) => Permission::Admin,
@@ -135,6 +140,10 @@ impl Monitor {
                     UptimesReport { schema: SCHEMA, from, until, checks: Vec::new() }
                 }
             }),
+            MonitorRequest::SaveUptime => {
+                history.save(self.now().wall).map_err(CommandError::Refused)?;
+                String::new()
+            }
             MonitorRequest::Probe(check, body) => {
                 let probes = self.probe_reports(body.as_deref(), &check, author);
                 let probes = probes.map_err(CommandError::Refused)?;

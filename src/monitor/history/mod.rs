@@ -26,6 +26,8 @@ use std::sync::{Mutex, MutexGuard, OnceLock};
 use quorate_alerting::record::{CheckState, Incident, Record, Subject};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
+use quorate_settings::extension::UptimeFiles;
+use quorate_settings::paths::UPTIME_FOLDER;
 use quorate_system::atomic_file;
 use quorate_system::thread::lock;
 
@@ -35,8 +37,6 @@ use crate::history::incident_log::{INCIDENTS_FILE, IncidentLog};
 
 pub use sample::Uptime;
 
-/// The name of the history's folder within the state directory.
-pub(crate) const UPTIME_FOLDER: &str = "uptime";
 /// The history is only written if the disk has at least this much free space. The remaining space
 /// is reserved for the node's state file.
 const FREE_BYTES_MIN: u64 = 8 << 20;
@@ -214,8 +214,35 @@ impl UptimeHistory {
 
         self.save_blocks(Tier::Hours, &|_| true)?;
         self.save_blocks(Tier::Minutes, &|_| true)?;
+        self.save_incidents()
+    }
 
-        // Save the incident archive. The store is unlocked during the write.
+    /// Merges the `files` of a backup into this history, and writes the result. Unknown names and
+    /// damaged parts are skipped.
+    pub fn restore(&self, files: &UptimeFiles) -> Result<(), String> {
+        self.restore_all(files)
+            .map_err(|error| format!("cannot write to {}: {error}", self.folder.display()))
+    }
+
+    fn restore_all(&self, files: &UptimeFiles) -> io::Result<()> {
+        for (name, bytes) in files {
+            let Some(id) = BlockId::parse(name) else { continue };
+            let (block, _) = Block::decode(id, bytes.clone());
+            self.store().change(id, &mut |own| own.merge(&block));
+
+            // Only a saved block can leave the small cache. Minutes also change the sums of hours.
+            self.save_blocks(Tier::Hours, &|_| true)?;
+            self.save_blocks(Tier::Minutes, &|_| true)?;
+        }
+
+        if let Some(bytes) = files.get(INCIDENTS_FILE) {
+            self.store().incidents.merge(bytes);
+        }
+        self.save_incidents()
+    }
+
+    /// Writes the incident archive if it has changed. The store is unlocked during the write.
+    fn save_incidents(&self) -> io::Result<()> {
         let _writing = self.writing.lock();
         let store = self.store();
         let digest = store.incidents.digest();

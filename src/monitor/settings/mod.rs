@@ -51,6 +51,8 @@ pub use quorate_settings::command_policy::CommandPolicy;
 pub use silences::Window;
 use web::WebSettings;
 
+use crate::history::UptimeHistory;
+
 /// The maximum size of a cluster.yaml that has checks. The limit leaves room for the incident
 /// record, which is replicated in the same message.
 pub const DOCUMENT_BYTES_MAX: usize = 384 << 10;
@@ -86,6 +88,7 @@ pub static EXTENSION: Extension = Extension {
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
+    merge_uptime: |state_dir, files| UptimeHistory::new(state_dir).restore(files),
 };
 
 /// The top-level keys of cluster.yaml that configure monitoring.

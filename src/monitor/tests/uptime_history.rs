@@ -11,6 +11,7 @@ use quorate_alerting::record::{Incident, Record, Subject, SubjectState};
 use quorate_monitor::history::exchange::PeerListing;
 use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
 use quorate_protocol::time::WallTime;
+use quorate_settings::extension::UptimeFiles;
 use tempfile::TempDir;
 
 const HOUR: u64 = 3600;
@@ -337,4 +338,28 @@ fn large_outages_do_not_displace_the_earlier_incidents_of_a_check() {
 
     assert_eq!(node.history.incidents(at(0), at(4 * DAY)), earlier);
     assert!((1000..=2000).contains(&node.history.incidents(at(0), at(9 * DAY)).len()));
+}
+
+#[test]
+fn the_files_of_a_backup_are_merged_and_their_names_are_not_used_as_paths() {
+    let saved = Node::new();
+    for day in 0..8 {
+        saved.count_and_save(day * DAY..day * DAY + 60, Down);
+    }
+    let read = |path: PathBuf| {
+        (path.file_name().unwrap().to_str().unwrap().to_owned(), fs::read(&path).unwrap())
+    };
+    let entries = fs::read_dir(saved.home.path().join("uptime")).unwrap();
+    let mut files: UptimeFiles = entries.map(|entry| read(entry.unwrap().path())).collect();
+    for name in ["../state", "day-../../state.v1", "day-20009.v1", "incidents.v1"] {
+        files.insert(name.to_owned(), b"damaged".to_vec());
+    }
+
+    let mut node = Node::new();
+    node.count_and_save(HOUR..HOUR + 30, Up);
+    node.history.restore(&files).unwrap();
+    node.restart();
+
+    assert_eq!(node.uptime("shop", 0..10 * DAY), (30, 8 * 60));
+    assert_eq!(fs::read_dir(node.home.path()).unwrap().count(), 1);
 }

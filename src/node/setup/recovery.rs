@@ -12,6 +12,7 @@
 mod backup;
 mod voter_probe;
 mod files;
+mod uptime;
 mod former_clusters;
 mod confirm_moved;
 mod recover;

@@ -32,6 +32,7 @@ static EXTENSION: Extension = Extension {
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
+    merge_uptime: |_, _| Ok(()),
 };
 
 test_common::before_tests!({

@@ -39,6 +39,7 @@ fn seeds() -> Vec<Vec<u8>> {
     let backups = states().into_iter().map(|state| {
         let mut backup = Backup::of(&state, &StateMetadata::default(), "2026-03-01T22:00Z".into());
         backup.undialable.insert(backup.node.clone());
+        backup.uptime.insert("day-1.v1".into(), b"quorate1".to_vec());
         backup.encode()
     });
     backups.collect()

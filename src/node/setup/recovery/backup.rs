@@ -14,7 +14,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_wire::backup::Backup;
 
 use crate::setup::init::{CommandOutput, InitOptions, member, plan, write_first_state};
-use crate::setup::recovery::files;
+use crate::setup::recovery::{files, uptime};
 use crate::storage::state_file::StateFile;
 
 /// Implements `quorate backup FILE`. This works with or without a running daemon.
@@ -24,17 +24,22 @@ use crate::storage::state_file::StateFile;
 /// is unchanged.
 pub fn backup(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
     let directory = StateDir::open_read_only(&paths.state_dir.path)?;
-    let (durable, marks) = StateFile::read_marked(&directory, parse_config)?;
-    files::write(file, &Backup::of(&durable, &marks, clock::wall_text()).encode())?;
 
-    let note = format!(
+    // Read the history first. If it were newer than the state, it could have an incident whose
+    // number a recovered cluster uses again.
+    let (uptime, mut notes) = uptime::read(&directory);
+    let (durable, marks) = StateFile::read_marked(&directory, parse_config)?;
+    let backup = Backup { uptime, ..Backup::of(&durable, &marks, clock::wall_text()) };
+    files::write(file, &backup.encode())?;
+
+    notes.push(format!(
         "{} holds revision {} of cluster {}, saved from {}",
         file.display(),
         durable.committed.revision,
         durable.committed.config.name,
         durable.identity.node
-    );
-    Ok(CommandOutput { text: String::new(), notes: vec![note] })
+    ));
+    Ok(CommandOutput { text: String::new(), notes })
 }
 
 /// Implements `quorate restore FILE`.

@@ -11,6 +11,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_wire::backup::Backup;
 use quorate_wire::record::{self, RecordError};
 
+use crate::setup::recovery::uptime::UPTIME_BYTES_MAX;
 use crate::storage::state_file::STATE_FILE_MAX;
 
 /// The number of bytes at the start of a file that suffice to recognize a backup.
@@ -32,9 +33,9 @@ pub(super) fn read(path: &Path) -> Result<Backup, Failure> {
     }
 
     let mut bytes = Vec::new();
-    // Limit the size of the read. A backup holds no more data than a state file, but is encoded as
-    // JSON, so allow twice the size.
-    file.take(STATE_FILE_MAX * 2).read_to_end(&mut bytes).map_err(failed)?;
+    // Limit the size of the read. A backup holds the data of a state file and the uptime history.
+    // Allow twice their size for the encoding.
+    file.take((STATE_FILE_MAX + UPTIME_BYTES_MAX) * 2).read_to_end(&mut bytes).map_err(failed)?;
 
     if Backup::is_in(&bytes) {
         return Backup::decode(&bytes, &parse_config)

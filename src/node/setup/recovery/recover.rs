@@ -34,7 +34,7 @@ use crate::membership::author;
 use crate::setup::init::{CommandOutput, InitPlan, plan};
 use crate::setup::recovery::backup::{at, options};
 use crate::setup::recovery::new_generation::{self, Generation};
-use crate::setup::recovery::{files, former_clusters, set_aside, voter_probe};
+use crate::setup::recovery::{files, former_clusters, set_aside, uptime, voter_probe};
 use crate::setup::{identity, load_state};
 use crate::storage::state_file::StateFile;
 use crate::storage::{RENEW, machine_binding};
@@ -52,7 +52,7 @@ const CLOCKS_DIFFER: Duration = Duration::from_secs(60);
 /// A surviving state or backup of the old cluster.
 pub(super) struct Survivor {
     /// Where the data was found, for messages: a file name, or "this node".
-    shown: String,
+    pub(super) shown: String,
     /// The surviving data.
     pub(super) has: Backup,
 }
@@ -373,6 +373,7 @@ fn begin(
     }
     let store = StateFile::found(directory, first, marks)?;
     identity::spend_storage(store.directory())?;
+    notes.extend(uptime::merge(store.directory(), survivors, old));
 
     notes.push(format!(
         "{} is the only voter of cluster {}, generation {number}, id {new_cluster}, from term \
