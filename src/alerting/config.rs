@@ -136,6 +136,20 @@ pub enum CheckMode {
     Beat(Duration),
 }
 
+/// Where the target of a check is, as seen from the nodes that probe it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TargetPlace {
+    /// Each node probes its own machine, so no node can contradict another (M33).
+    OwnMachine,
+    /// The target is in the local network, or its place is unknown.
+    Nearby,
+    /// The target is a host on the internet. The number is a hash of its name or address (M35).
+    Site(u32),
+    /// The probe looks up a name on the internet. It needs the nodes' connection, but its success
+    /// does not prove that this connection works, because a cache may have answered (M35).
+    Lookup,
+}
+
 /// The urgency of an incident. These are PagerDuty's four levels, in ascending order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -190,9 +204,10 @@ pub struct CheckPolicy {
     /// `None` if a successful probe does not mean that a shared target was reached. Examples are a
     /// check of the local machine, and an inverted check, which succeeds when its probe fails.
     pub target: Option<u32>,
+    pub place: TargetPlace,
     /// The contacts to alert, including any default contacts.
     pub notify: Vec<Name>,
-    /// Whether a failure on a single node is enough to open an incident (M4).
+    /// Whether a failure on a single node is enough to open an incident (M4, M33).
     pub alerts_if_partly: bool,
     /// Further settings that apply only to beat checks.
     pub beat: BeatPolicy,
@@ -218,6 +233,7 @@ impl CheckPolicy {
             needs: Vec::new(),
             may_need_uplink: false,
             target: Some(0),
+            place: TargetPlace::Nearby,
             notify: Vec::new(),
             alerts_if_partly: false,
             beat: BeatPolicy::default(),

@@ -26,7 +26,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
 use crate::checks::incidents::IncidentTracker;
-use crate::checks::{job_incidents, uplink};
+use crate::checks::{inferred_uplink, job_incidents, uplink};
 use crate::cluster::roster::Roster;
 use crate::cluster::voters::VoterTracker;
 use crate::cluster::{findings, services};
@@ -158,6 +158,7 @@ impl Coordinator {
         services::update_incidents(record, config, roster, now);
 
         let had_no_uplink = uplink::is_down(record, config);
+        inferred_uplink::update(record, config, reports, now);
         self.tracker.update_incidents(record, config, reports, roster, windows, now);
         // When the uplink has just recovered, retry the contacts that were unreachable (M28).
         if had_no_uplink && !uplink::is_down(record, config) {
@@ -169,16 +170,19 @@ impl Coordinator {
 
         // Decide which contacts to notify, and start the deliveries.
         notify::add_recipients(record, config, windows, now.wall);
+        inferred_uplink::update(record, config, reports, now);
+        cuts::replace_alerts_behind_uplink(record, now.wall);
         cuts::merge_sides(record, now.wall);
         self.dispatcher.update_senders(&self.voters, reports, roster, now);
         let earlier: Vec<_> = record.attempts().map(|(.., attempt)| attempt.id).collect();
         self.dispatcher.step(record, config, windows, now);
         self.all_contacts_fail = are_all_contacts_failing(record, config);
 
-        // Drop old incidents, and clear the whole record once nothing is monitored any more.
+        // Drop old incidents. Once nothing is monitored any more, keep only the removed checks.
         notify::prune(record, config);
+        record.forget_removed_checks(now.wall);
         if !config.keeps_record() && record.incidents.is_empty() {
-            *record = Record::default();
+            *record = Record { removed: std::mem::take(&mut record.removed), ..Record::default() };
         }
 
         self.renew_reasons(&reasons::to_renew(&self.draft, &earlier, now.wall), now);
@@ -201,9 +205,9 @@ impl Coordinator {
                         incident.reason = failures.reason.clone();
                     }
                 }
-                // The reason of a job is renewed by each of its runs. Incidents about a failover or
-                // the quorum cause no reminders.
-                Subject::Job(_) | Subject::Failover | Subject::Quorum(_) => {}
+                // The reason of a job is renewed by each of its runs. Incidents about a failover, the
+                // quorum or the uplink cause no reminders.
+                Subject::Job(_) | Subject::Failover | Subject::Quorum(_) | Subject::Uplink => {}
             }
         }
     }
@@ -277,12 +281,13 @@ impl Coordinator {
     }
 
     /// Notes that the pending proposal exceeds the size limit, and removes all failure reasons and
-    /// log lines from the draft.
+    /// log lines from the draft, and the removed checks.
     ///
     /// These texts are the only part of the record whose size the targets control. An alert without
     /// a reason is better than no alert.
     pub fn proposal_too_large(&mut self) {
         self.proposal_failed();
+        self.draft.removed.clear();
 
         let placeholder: Arc<str> = REASON_OMITTED.into();
         self.tracker.beats.forget_logs();

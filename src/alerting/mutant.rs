@@ -258,6 +258,30 @@ pub enum MonitorRule {
     NewMasterWaits,
     /// M32: contacts are alerted again when an open incident gains a new cause.
     NewCause,
+    /// M33: a node's probes of its own machine count even if all of its probes fail.
+    OwnMachine,
+    /// M33: a program that is not running yet just after the boot of one node is no outage.
+    BootingMachine,
+    /// M34: a check that stays `partly` gets a warning.
+    LastingPartly,
+    /// M34: checks that became `partly` at about the same time get their warnings together.
+    PartlyTogether,
+    /// M34: the warning stays while a failing node is away or isolated.
+    PartlyNeedsSuccess,
+    /// M35: an outage of the uplink is inferred if no site and no contact can be reached.
+    InferredUplink,
+    /// M35: one site is not enough to infer an outage of the uplink.
+    SeveralSites,
+    /// M35: an answer of any site shows that the uplink works.
+    SiteRefutes,
+    /// M35: a contact that is reached shows that the uplink works.
+    ContactRefutes,
+    /// M35: a site that answers at a private address is in the local network.
+    NearbySite,
+    /// M16: a removed check that returns gets its history back.
+    HistoryReturns,
+    /// M16: a removed check's history does not go to a check with another target.
+    HistoryNeedsTarget,
     /// N1: a message is only sent after a majority has stored the delivery attempt.
     CommitFirst,
     /// N2: a message whose delivery is uncertain is sent again.

@@ -56,6 +56,8 @@ pub struct ProbeResult {
     pub has_answer: bool,
     /// Whether the probe succeeded against an address of the probing node's own machine (M31).
     pub is_own_address: bool,
+    /// Whether the target answered at a private address, or on the probing machine (M35).
+    pub is_nearby: bool,
     /// Whether the probe failed because the target's address accepted no connection or sent no
     /// reply (M31). A failed name lookup does not set this flag.
     pub cannot_connect: bool,
@@ -89,6 +91,8 @@ struct EncodedResult<'a> {
     has_answer: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_own_address: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_nearby: bool,
     /// Whether the probe could not connect to the target. Releases up to 0.12 omit this field; any
     /// failure without a response is then assumed to be a connection failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,6 +116,7 @@ impl Serialize for ProbeResult {
             certificate_expiry: self.certificate_expiry,
             has_answer: self.has_answer,
             is_own_address: self.is_own_address,
+            is_nearby: self.is_nearby,
             // These two fields describe a failure, so no other outcome sends them.
             cannot_connect: is_failure.then_some(self.cannot_connect),
             is_resolved: is_failure.then_some(self.is_resolved),
@@ -132,6 +137,7 @@ impl From<EncodedResult<'_>> for ProbeResult {
             certificate_expiry: encoded.certificate_expiry,
             has_answer: encoded.has_answer,
             is_own_address: encoded.is_own_address,
+            is_nearby: encoded.is_nearby,
             cannot_connect,
             is_resolved: encoded.is_resolved.unwrap_or(cannot_connect || encoded.has_answer),
             ..Self::new(outcome, encoded.reason)
@@ -161,6 +167,7 @@ impl ProbeResult {
             certificate_expiry: None,
             has_answer: false,
             is_own_address: false,
+            is_nearby: false,
             cannot_connect: false,
             is_resolved: false,
             keeps_interval: false,

@@ -31,6 +31,7 @@ use quorate_wire::control::StatusReport;
 use quorate_wire::services::ServiceNodeReport;
 use serde_json::Value;
 
+use super::default_contacts;
 use super::keepalived::Imported;
 
 /// If an import has more checks than this, the timeout of each trial probe is limited to
@@ -44,6 +45,7 @@ pub(super) const FLAGS: &[Flag] = &[
     switch("apply", "add it to the cluster, after a preview and a probe"),
     switch("force", "with --apply: do not ask"),
     switch("no-probe", "with --apply: do not probe the checks"),
+    switch("no-default", "with --apply: do not choose a default contact"),
     DRY_RUN,
     WAIT,
 ];
@@ -55,6 +57,8 @@ pub(super) struct ApplyFlags {
     is_forced: bool,
     /// Whether to probe the new checks before adding them.
     is_probed: bool,
+    /// Whether to choose a default contact if the cluster has none.
+    chooses_default: bool,
     is_dry_run: bool,
     /// How long to wait for a master, and for the edit to be committed.
     timeout: Duration,
@@ -73,24 +77,36 @@ impl ApplyFlags {
         Ok(Some(Self {
             is_forced: args.has("force"),
             is_probed: !args.has("no-probe"),
+            chooses_default: !args.has("no-default"),
             is_dry_run: args.has("dry-run"),
             timeout: args.duration("wait", DECIDED_WITHIN)?,
         }))
     }
 
     /// Merges the YAML fragment `lines` into cluster.yaml as a single revision. `name` is the
-    /// fragment's file name, for error messages.
+    /// fragment's file name, for error messages. [`default_contacts::add`] describes `marked`.
     pub(super) fn add_checks(
         self,
         socket: &ResolvedPath,
         lines: &str,
         name: &str,
+        marked: Option<&[String]>,
         console: &mut Console<'_>,
     ) -> Outcome {
+        let merge = |body: &str| -> Result<_, Failure> {
+            let mut merged = fragment::merge(body, lines, name).map_err(invalid)?;
+            let note = if self.chooses_default {
+                default_contacts::add(&mut merged, marked)?
+            } else {
+                None
+            };
+            Ok((merged, note))
+        };
+
         self.await_master(socket)?;
         let mut before = committed(socket)?;
         propose::require_secrets(&before.body)?;
-        let mut merged = fragment::merge(&before.body, lines, name).map_err(invalid)?;
+        let (mut merged, default_note) = merge(&before.body)?;
         for message in &merged.renamed {
             console.note(message);
         }
@@ -101,7 +117,7 @@ impl ApplyFlags {
         if merged.text == before.body {
             let report = propose::unchanged(socket, &before, self.timeout)?;
             if is_moved(&report) {
-                return self.add_checks(socket, lines, name, console);
+                return self.add_checks(socket, lines, name, marked, console);
             }
             conclude(report, Format::Text, console)?;
             return report_conflicts(&merged.differences);
@@ -122,6 +138,9 @@ impl ApplyFlags {
             self.try_checks(socket, &merged.text, settings, &merged.checks, console)?;
         }
 
+        if let Some(note) = &default_note {
+            console.note(note);
+        }
         let checks = count(merged.checks.len(), "check");
         let contacts = count(merged.contacts.len(), "contact");
         let summary = format!("This adds {checks} and {contacts}");
@@ -141,7 +160,7 @@ impl ApplyFlags {
 
             pause(TRY_EVERY);
             before = committed(socket)?;
-            let again = fragment::merge(&before.body, lines, name).map_err(invalid)?;
+            let (again, again_note) = merge(&before.body)?;
 
             // Fail if the new merge would add a check that the user has not seen in the preview.
             // That happens if cluster.yaml had the check at the time of the preview, and the
@@ -151,6 +170,10 @@ impl ApplyFlags {
                     Exit::No,
                     "another edit has removed checks: repeat the command",
                 ));
+            }
+            if again_note != default_note {
+                let why = "another edit has changed the default contacts: repeat the command";
+                return Err(unchanged(Exit::No, why));
             }
             merged = again;
         }

@@ -4,6 +4,8 @@
 use std::net::Ipv6Addr;
 use std::num::NonZeroU16;
 
+use quorate_settings::masks;
+
 use super::foreign::is_among;
 use super::urls;
 
@@ -128,7 +130,12 @@ impl CheckType {
         match (self, port.or(target_port)) {
             _ if target.is_empty() => Ok(String::new()),
             (Self::Http, _) if !has_scheme && !target.contains(' ') => {
-                Ok(format!("http://{target}"))
+                let url = format!("http://{target}");
+                if masks::in_words(std::slice::from_ref(&url)).is_empty() {
+                    Ok(url)
+                } else {
+                    Err("its URL has a secret, but no scheme: write https:// or http://")
+                }
             }
             (Self::Unknown, _) if !has_scheme => {
                 Err("its type is not HTTP, Ping, Port or TLS: change it, or write a whole URL")

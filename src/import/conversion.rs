@@ -116,6 +116,9 @@ pub(super) struct Conversion {
     pages: Vec<EntryDraft>,
     /// The default contacts.
     pub(super) notify: Vec<String>,
+    /// The converted contacts among those that the source marks as defaults, or `None` if it marks
+    /// none.
+    pub(super) marked_contacts: Option<Vec<String>>,
     /// Whether the source is a part of a configuration, which does not show whom a check alerted.
     pub(super) lacks_contacts: bool,
     /// The name of the check that tests the nodes' own internet connection.
@@ -219,7 +222,7 @@ impl Conversion {
         }
 
         if let Ok(entry) = &mut drafted {
-            entry.move_partial_login_to_header().note_harmful_port().follow_redirects();
+            entry.move_partial_login_to_header().note_loopback_target().follow_redirects();
             if names.is_empty() && notify.iter().any(|(sign, _)| sign.is_empty()) {
                 entry.note("none of its contacts was converted, so it alerts the default contacts");
             }

@@ -1,18 +1,20 @@
 //! `EntryDraft`, a builder for one YAML mapping in cluster.yaml, such as a check or a contact. Its
 //! setters ignore empty values, so converters can copy optional settings without testing them.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
 use quorate_alerting::config::NAME_BYTES_MAX;
-use quorate_monitor::settings::checks::port_warning;
 use quorate_protocol::text::one_line;
 use quorate_settings::duration;
+use quorate_settings::host_port::HostPort;
 use quorate_settings::spelling::targets::split_login;
 use quorate_settings::yaml_edit::YamlValue;
 
 use super::foreign::Foreign;
 use super::templates::TemplateDraft;
+use super::urls;
 
 pub(super) const DAY_MINUTES: u64 = 24 * 60;
 /// The prefix that identifies a note about a condition that could not be converted.
@@ -46,7 +48,7 @@ impl EntryDraft {
         self.entries.iter().any(|(existing, _)| existing == key)
     }
 
-    fn value_of(&self, key: &str) -> Option<&YamlValue> {
+    pub(super) fn value_of(&self, key: &str) -> Option<&YamlValue> {
         self.entries.iter().find(|(existing, _)| existing == key).map(|(_, value)| value)
     }
 
@@ -231,6 +233,14 @@ impl EntryDraft {
         }
     }
 
+    /// Lets an `http` check follow redirects to any host, as the source tool does. Without `expect`
+    /// or `redirects`, an answer from another host would be a warning.
+    pub(super) fn allow_other_hosts(&mut self) {
+        if self.has("http") && !self.has("expect") && !self.has("redirects") {
+            self.number("redirects", Some(REDIRECTS));
+        }
+    }
+
     /// Adds a note that `what` was not converted.
     pub(super) fn note_lost(&mut self, what: &str) -> &mut Self {
         self.note(&format!("not converted: {what}"))
@@ -253,12 +263,19 @@ impl EntryDraft {
         self.note("its job has to call `quorate beat`, or /beat/NAME/TOKEN on a node, from now on")
     }
 
-    /// Adds a note if this is a `tcp` check whose probes can harm the server.
-    pub(super) fn note_harmful_port(&mut self) -> &mut Self {
-        if let Some(YamlValue::Text(address) | YamlValue::Word(address)) = self.value_of("tcp")
-            && let Some(warning) = port_warning(address)
+    /// Adds a note if the target is a loopback address. The source meant one machine by it, but
+    /// each node would probe itself.
+    pub(super) fn note_loopback_target(&mut self) -> &mut Self {
+        let target = ["http", "tcp", "udp", "tls", "ping"].iter().find_map(|it| self.value_of(it));
+        if let Some(YamlValue::Text(target) | YamlValue::Word(target)) = target
+            && is_loopback(target)
+            && !self.has("on")
         {
-            self.note(warning);
+            self.note(
+                "its target is a loopback address, so each node probes itself, and one failing \
+                 node is an outage; write the real address, or name the node: quorate check set \
+                 NAME on=NODE",
+            );
         }
         self
     }
@@ -279,6 +296,17 @@ impl EntryDraft {
         }
         self
     }
+}
+
+/// Returns whether the URL, address or host `target` names the machine that probes it.
+fn is_loopback(target: &str) -> bool {
+    let address = urls::name_of(target);
+    let address = address.split('/').next().unwrap_or_default();
+    // Only the host matters, so any default port will do.
+    let host = HostPort::parse(address, Some(1)).map_or_else(|_| address.to_owned(), |it| it.host);
+
+    host.trim_end_matches('.').eq_ignore_ascii_case("localhost")
+        || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
 }
 
 /// Formats `host:port`, with brackets around an IPv6 address.

@@ -36,6 +36,7 @@ mod urls;
 mod table;
 mod check_types;
 pub mod keepalived;
+mod default_contacts;
 mod apply;
 
 use std::ffi::OsString;
@@ -123,8 +124,9 @@ pub(crate) const IMPORT: CommandSpec = CommandSpec {
             Nothing changes unless you give --apply. The command then shows the new\n\
             entries, probes the new checks, and asks before it adds them to cluster.yaml\n\
             in one revision. Services from keepalived are added to this node. Existing\n\
-            entries are kept, even if they differ. With --apply, FILE may also contain\n\
-            quorate's own checks and contacts, and you can use --host.",
+            entries are kept, even if they differ. If there is no default contact, a new\n\
+            contact becomes one. With --apply, FILE may also contain quorate's own checks\n\
+            and contacts, and you can use --host.",
     exits: &[
         (1, "declined, rejected, or something exists and differs"),
         (65, "the format of FILE is unknown, or nothing in it can be converted"),
@@ -162,7 +164,7 @@ fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) ->
             let name = input::name_of(&only.path);
             let why = format!("{name} needs no conversion: add it with --apply");
             let (flags, paths) = to.ok_or(Failure::new(Exit::BadData, why))?;
-            flags.add_checks(&paths.socket, &only.text, &name, console)
+            flags.add_checks(&paths.socket, &only.text, &name, None, console)
         }
         sources => {
             let names: Vec<_> = files.iter().map(|it| input::name_of(Path::new(it))).collect();
@@ -230,7 +232,8 @@ fn import_checks(
 
     if let Some((flags, paths)) = to {
         console.note(&summary);
-        return flags.add_checks(&paths.socket, &lines, "the converted file", console);
+        let marked = conversion.marked_contacts.as_deref();
+        return flags.add_checks(&paths.socket, &lines, "the converted file", marked, console);
     }
 
     console.print(&format!("# {summary}\n{lines}"))?;

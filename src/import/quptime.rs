@@ -32,6 +32,7 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         let is_default = alert.is_on("default");
         let name = conversion.contact(alert, [id_of(alert), alert.text("name")], contact(alert));
         if is_default {
+            conversion.marked_contacts.get_or_insert_default().extend(name.clone());
             conversion.notify.extend(name);
         }
     }
@@ -87,9 +88,10 @@ fn add_check(source: &Foreign, drafted: Drafted, alerts: &[Foreign], conversion:
 
     // If the check has an enabled alert in QUptime, give it quorate's default contacts, adjusted by
     // `changes`. Otherwise the check must alert nobody. Give it only `recipients` then, which is
-    // empty or contains only paused contacts.
+    // empty or contains only paused contacts. The same list serves if QUptime has no default alert,
+    // so that a default contact that the import chooses gets no further alerts.
     let name = source.text("name");
-    if has_enabled_alert {
+    if has_enabled_alert && conversion.marked_contacts.is_some() {
         conversion.check_with_default_contacts(name, source, drafted, &changes);
     } else {
         conversion.check(name, source, drafted, &recipients);

@@ -3,6 +3,8 @@
 
 use std::net::Ipv4Addr;
 
+use quorate_settings::masks;
+
 use super::conversion::{Conversion, Drafted};
 use super::draft::EntryDraft;
 use super::foreign::Foreign;
@@ -126,13 +128,14 @@ pub(super) fn unquoted(text: &str) -> &str {
     [['"', '"'], ['\'', '\''], ['“', '”']].into_iter().find_map(inside).unwrap_or(text).trim()
 }
 
-/// Derives the name of a check from `url`. Drops the scheme, and also the login and the query,
-/// which may be secret.
+/// Derives the name of a check from `url`. Drops the scheme, and also the login, the query and
+/// the keys in the path, which may be secret.
 pub(super) fn name_of(url: &str) -> String {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest).split(['?', '#']).next();
     let rest = rest.unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    [authority.rsplit('@').next().unwrap_or_default(), path.trim_end_matches('/')].concat()
+    let host = authority.rsplit('@').next().unwrap_or_default();
+    [host, &masks::without_keys(path.trim_end_matches('/'))].concat()
 }
 
 /// Returns `line` without its `#` comment and list bullet. The result is empty for a line that has

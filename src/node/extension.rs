@@ -188,7 +188,7 @@ pub trait HttpRoutes: Debug + Send + Sync {
 
     /// Returns the response for an ordinary path, one for which `is_exposed` is false. Returns
     /// `None` if this extension does not serve the path.
-    fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse>;
+    fn page(&self, request: &HttpRequest<'_>, client: HttpClient) -> Option<HttpResponse>;
 
     /// Appends the extension's Prometheus metrics.
     fn measure(&self, _: &mut PrometheusText) {}
@@ -197,5 +197,28 @@ pub trait HttpRoutes: Debug + Send + Sync {
     /// block.
     fn why_not_ready(&self) -> Option<&'static str> {
         None
+    }
+}
+
+/// The client that requests a page.
+#[derive(Clone, Copy, Debug)]
+pub struct HttpClient {
+    pub address: IpAddr,
+    /// Whether the client may read the responses of targets and the output of programs. They can
+    /// contain secrets that quorate does not know, and therefore cannot mask.
+    pub may_read_output: bool,
+}
+
+impl HttpClient {
+    /// Describes a client of the port without a login. It may read output only if it runs on this
+    /// machine. A reverse proxy does so too, but passes the page on.
+    pub fn anonymous(request: &HttpRequest<'_>, address: IpAddr) -> Self {
+        let is_loopback = address.to_canonical().is_loopback();
+        Self { address, may_read_output: is_loopback && !request.is_forwarded() }
+    }
+
+    /// Describes an operator who has logged in to the web interface.
+    pub fn logged_in(address: IpAddr) -> Self {
+        Self { address, may_read_output: true }
     }
 }

@@ -14,6 +14,8 @@ pub mod client;
 pub mod kinds;
 pub mod settings;
 
+pub use kinds::OTHER_HOST;
+
 #[cfg(test)]
 extern crate self as quorate_probe;
 #[cfg(test)]

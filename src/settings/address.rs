@@ -126,6 +126,36 @@ impl<'a> Address<'a> {
     }
 }
 
+/// Returns whether `host`, a name or an IP address, means the machine that connects to it. Linux
+/// treats a connection to the unspecified address like one to loopback.
+pub fn is_loopback(host: &str) -> bool {
+    if let Ok(ip) = host.parse::<IpAddr>() {
+        return ip.to_canonical().is_loopback() || ip.is_unspecified();
+    }
+    let name = host.trim_end_matches('.').to_ascii_lowercase();
+    name.ends_with(".localhost")
+        || ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"].contains(&&*name)
+}
+
+/// Returns whether only programs on the same machine can reach `address`, which is `host:port`.
+pub fn is_loopback_address(address: &str) -> bool {
+    Address::parse(address).is_ok_and(|it| is_loopback(it.host))
+}
+
+/// Returns whether `ip` is not routed on the internet.
+pub fn is_private(ip: &IpAddr) -> bool {
+    match ip.to_canonical() {
+        // Overlay networks use the range 100.64.0.0/10.
+        IpAddr::V4(ip) => {
+            ip.is_loopback()
+                || ip.is_private()
+                || ip.is_link_local()
+                || matches!(ip.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(ip) => ip.is_loopback() || ip.is_unique_local() || ip.is_unicast_link_local(),
+    }
+}
+
 /// Appends `port` to `text` if `text` is a host without a port. Otherwise returns `text` unchanged.
 pub fn with_default_port(text: &str, port: u16) -> String {
     // The second candidate is for an IPv6 address, which needs brackets before its port.

@@ -9,12 +9,13 @@ use std::time::Duration;
 use quorate_protocol::membership::{ClusterConfig, Election, Failback, Member, Membership, Policy};
 use quorate_protocol::timing::Timing;
 
+use super::address::{Address, is_loopback_address};
 use super::cluster::{self, ClusterDocument};
 use super::error::ConfigError;
 use super::hooks::{self, HookName, Hooks};
 use super::node::NodeSettings;
 use super::probe::HealthProbe;
-use super::{address::Address, duration, names, percent};
+use super::{duration, names, percent};
 
 /// Parses a cluster.yaml and returns notes, one per line. Warnings begin with `warning: `.
 pub fn config_check(text: &str, file: &str) -> Result<Vec<String>, ConfigError> {
@@ -247,7 +248,8 @@ fn warnings(config: &ClusterConfig) -> Vec<String> {
         );
     }
 
-    let loopback_count = members.all().filter(|member| is_loopback(member)).count();
+    let loopback_count =
+        members.all().filter(|member| is_loopback_address(&member.address)).count();
     if loopback_count > 0 && loopback_count < members.all().count() {
         warnings.push(
             "some addresses are loopback addresses, which only their own machine can reach".into(),
@@ -267,10 +269,4 @@ fn warnings(config: &ClusterConfig) -> Vec<String> {
     }
 
     warnings
-}
-
-fn is_loopback(member: &Member) -> bool {
-    Address::parse(&member.address).is_ok_and(|address| {
-        address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    })
 }

@@ -149,6 +149,12 @@ pub fn refuse_merged_secrets(
     Ok(())
 }
 
+/// Returns whether the check with `entries` sends a secret to its target. The login of a proxy goes
+/// only to the proxy.
+pub(super) fn sends_secret(mapping: &Mapping, entries: &Entries) -> bool {
+    sent_secrets(mapping, entries, &Place::default()).iter().any(|it| it.place.key != "proxy")
+}
+
 /// A value that is or contains a secret, and the hosts that can read it.
 struct SentSecret {
     place: Place,

@@ -38,7 +38,7 @@ pub(crate) use arguments::without_named_secrets;
 pub use arguments::{in_words, without_arguments};
 pub(super) use finder::{SecretFinder, in_value, is_in_secret_section, secrecy_at};
 pub use finder::{in_secret_file, is_public_header, is_sensitive};
-pub use urls::misread_login_end;
+pub use urls::{keys_in_path, misread_login_end, without_keys};
 
 const PREFIX: &str = "REDACTED-";
 const DIGITS: usize = 12;
@@ -400,17 +400,23 @@ fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
 
 /// Pairs each secret range of the `value` at `path` with its mask.
 fn with_masks(
-    ranges: Vec<Range<usize>>,
+    mut ranges: Vec<Range<usize>>,
     value: &str,
     tree: &YamlNode,
     path: &[Step],
 ) -> Vec<SecretPart> {
+    // Number the keys in paths last. Releases up to 1.3.0 do not mask them, and every other mask
+    // must stand for the same secret in all releases.
+    ranges.sort_by_key(|range| urls::is_in_path(value, range));
+
     let mut secrets = Vec::new();
     for (index, range) in ranges.into_iter().enumerate() {
         let digits = hash(&format!("{}{index}", place(tree, path))).to_string();
         let is_setting = is_setting(&previous_items(tree, path), value, &range);
         secrets.push(SecretPart { range, mask: [PREFIX, &digits[..DIGITS]].concat(), is_setting });
     }
+
+    secrets.sort_by_key(|secret| secret.range.start);
     secrets
 }
 

@@ -132,9 +132,7 @@ impl ListedPeer {
 
     /// Returns whether only programs on the same machine can reach this node.
     pub fn is_loopback(&self) -> bool {
-        let address = self.parsed_address();
-        address.host.eq_ignore_ascii_case("localhost")
-            || address.ip().is_some_and(|ip| ip.to_canonical().is_loopback())
+        super::address::is_loopback_address(&self.address)
     }
 
     /// Returns the default for `listen` in this node's node.yaml.

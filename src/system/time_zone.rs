@@ -67,6 +67,23 @@ pub fn of_process() -> Option<TimeZone> {
     of_variable("TZ").or_else(of_machine)
 }
 
+/// Returns the name of the zone that [`of_process`] finds, or `None` if it has none, as with a
+/// POSIX rule in `TZ`. The name of the machine's zone is the end of the link /etc/localtime
+/// (localtime(5)). Where that file is a copy, /etc/timezone may have the name.
+pub fn name_of_process() -> Option<String> {
+    let Some(zone) = of_process().filter(|zone| !is_utc(zone)) else { return Some("UTC".into()) };
+
+    let link = fs::read_link("/etc/localtime").map(|path| path.to_string_lossy().into_owned());
+    let sources = [std::env::var("TZ").ok(), link.ok(), fs::read_to_string("/etc/timezone").ok()];
+    let mut names = sources.iter().flatten().filter_map(|it| it.trim().rsplit("zoneinfo/").next());
+    let name = names.find(|name| named(name.trim_start_matches(':')).as_ref() == Some(&zone))?;
+    Some(name.trim_start_matches(':').to_owned())
+}
+
+fn is_utc(zone: &TimeZone) -> bool {
+    zone.as_ref().local_time_types().iter().all(|it| it.ut_offset() == 0)
+}
+
 /// Returns the time zone in an environment variable, which holds either a zone name or a POSIX
 /// rule.
 fn of_variable(variable: &str) -> Option<TimeZone> {

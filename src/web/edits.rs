@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_cli::edit::propose::is_moved;
 use quorate_monitor::daemon::control::MonitorRequest;
-use quorate_monitor::settings::review;
+use quorate_monitor::settings::{local_zone, review};
 use quorate_node::setup::identity;
 use quorate_protocol::durable::Document;
 use quorate_settings::cluster::ClusterDocument;
@@ -148,7 +148,16 @@ impl WebRouter {
             require(user, Permission::Admin)?;
         }
 
-        let edited = changes::apply(wanted, &base, &newest.body)?;
+        let mut edited = changes::apply(wanted, &base, &newest.body)?;
+        if let Some(name) = &call.body.check
+            && let Some(zone) = &call.body.zone
+            && let Some(beat) = local_zone::beat_of(&edited.text, name)
+            && local_zone::beat_lacks_zone(&beat)
+            && let Some(edit) = local_zone::edit_of_beat(name, &beat, zone)
+        {
+            edited.text = yaml_edit::write(&edited.text, &[edit])?;
+        }
+
         let warning = review::new_warning(&newest.body, &edited.text, clock::wall_ms());
         match warning {
             Some(warning) => Err(ApiError::new(422, &warning)),

@@ -35,6 +35,7 @@ use std::sync::Arc;
 
 use quorate_monitor::daemon::control::MonitorRequest;
 use quorate_node::control::operators::OperatorService;
+use quorate_node::extension::HttpClient;
 use quorate_node::http::HttpRouter;
 use quorate_node::http::event_loop::Handler;
 use quorate_settings::yaml_edit::changes::{PathChange, PathStep};
@@ -103,8 +104,10 @@ struct ApiBody {
     revision: u64,
     /// The requested changes to cluster.yaml.
     changes: Vec<PathChange>,
-    /// The check that `/api/probe` should run.
+    /// The check that `/api/probe` should run, or whose schedule `zone` applies to.
     check: Option<String>,
+    /// The browser's time zone, for a newly entered schedule that may lack one.
+    zone: Option<String>,
     /// The contact to which `/api/probe` should send a test message.
     contact: Option<String>,
     /// The role of the node that `/api/invite` invites.
@@ -218,7 +221,7 @@ impl WebRouter {
             (false, _) if REPORTS.contains(&path) || path.starts_with("checks/") => {
                 let mut inner = request.clone();
                 inner.path = format!("/{path}").into();
-                Ok(self.pages.page_or_404(&inner, client))
+                Ok(self.pages.page_or_404(&inner, HttpClient::logged_in(client)))
             }
             (true, "password") => self.change_password(call, &user),
             (true, "logout") => self.logout(&user, &document),

@@ -83,6 +83,13 @@ impl<'a> HttpRequest<'a> {
         self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     }
 
+    /// Whether the request has a header that a reverse proxy adds.
+    pub fn is_forwarded(&self) -> bool {
+        self.headers.iter().map(|field| field.name.to_ascii_lowercase()).any(|name| {
+            name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&&*name)
+        })
+    }
+
     /// Whether the request may have been sent on behalf of a third party: by a proxy, or by a
     /// browser at the prompting of a web page.
     ///

@@ -45,6 +45,7 @@ mod unmonitored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -52,8 +53,8 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::checks::beats::Beats;
 use crate::checks::unwatched::{self, UnseenTargets};
 use crate::checks::verdict::{CheckVerdict, Evidence, Tally};
-use crate::checks::warnings::{WarningContext, WarningTracker};
-use crate::checks::{dependencies, flapping, reach, spreading};
+use crate::checks::warnings::{self, WarningContext, WarningTracker};
+use crate::checks::{dependencies, flapping, inferred_uplink, reach, spreading};
 use crate::cluster::roster::Roster;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
@@ -117,6 +118,8 @@ struct Pass<'a> {
     /// All open incidents that are not warnings, including the unwatched incidents.
     outages: OpenIncidents,
     warnings: OpenIncidents,
+    /// How long a check must have been `partly` to get a warning (M34).
+    partly_limit: Duration,
 }
 
 /// The incidents of one kind (outages or warnings) that were open when a pass began.
@@ -149,7 +152,8 @@ impl<'a> Pass<'a> {
         warnings.room =
             OPEN_MAX.saturating_sub(record.open_incidents().filter(|it| it.is_warning).count());
 
-        Self { evidence, roster, windows, now, outages, warnings }
+        let partly_limit = warnings::partly_limit(record, now);
+        Self { evidence, roster, windows, now, outages, warnings, partly_limit }
     }
 }
 
@@ -362,13 +366,14 @@ impl IncidentTracker {
         pass: &Pass<'a>,
         tracked: TrackedSubject<'_>,
     ) -> Ballots<'a> {
-        let TrackedSubject { subject, check, is_blocked, .. } = tracked;
+        let TrackedSubject { subject, name, check, is_blocked } = tracked;
         let now = pass.now;
         let state = prepare_state(&mut record.states, subject, check, now.wall);
         if check.is_paused {
             return Ballots::default();
         }
 
+        inferred_uplink::note_address(state, check, pass.evidence.reports.of(name));
         let was_partly_down = state.is_failing && state.state == CheckState::Partly;
 
         // Vote on the outage first, because the vote on the warning depends on its result.
@@ -380,6 +385,7 @@ impl IncidentTracker {
             seen_by: pass.warnings.seen_by(subject, &record.incidents),
             outage_decided: self.last_decision(subject),
             is_blocked,
+            partly_limit: pass.partly_limit,
         };
         let warning = self.warnings.decide(state, &pass.evidence, subject, check, &context, now);
 
@@ -569,7 +575,7 @@ fn shown_state(voted: CheckState, state: &SubjectState, outage: &OutageVote<'_>)
         return if is_outage { CheckState::Down } else { CheckState::Unknown };
     }
 
-    if state.warning.is_raised && !state.is_failing {
+    if state.warning.is_raised && !state.warning.is_partial && !state.is_failing {
         return CheckState::Warning;
     }
 

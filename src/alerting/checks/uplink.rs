@@ -10,6 +10,9 @@
 //! Such an outage does not reduce uptime and does not count as flapping. Its alert is held back for
 //! some minutes even if alerts can be delivered. If the outage continues after the uplink has
 //! recovered, it becomes an ordinary outage.
+//!
+//! Without an uplink check, the module `inferred_uplink` decides which outages are behind the
+//! uplink.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +20,7 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
-use crate::checks::dependencies;
+use crate::checks::{dependencies, inferred_uplink};
 use crate::config::{CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::policy::noise::HOLD_MAX;
@@ -26,7 +29,7 @@ use crate::record::{BacklogPlan, CheckState, Incident, Record, Subject, SubjectS
 /// How long other alerts are held back at the start and at the end of an uplink outage. At the
 /// start, all voters need time to try to reach a contact. At the end, the nodes need time to probe
 /// again.
-const SETTLING: Duration = Duration::from_secs(60);
+pub(super) const SETTLING: Duration = Duration::from_secs(60);
 
 /// Returns the checks whose failure is explained by an uplink outage. Their uptime is not reduced.
 pub fn checks_behind(record: &Record, config: &MonitorConfig) -> BTreeSet<Name> {
@@ -39,7 +42,8 @@ pub fn checks_behind(record: &Record, config: &MonitorConfig) -> BTreeSet<Name> 
         if state.state == CheckState::Unreachable
             && let Some(name) = subject.check()
             && let Some(check) = config.checks.get(name)
-            && explains(record, config, subject, check)
+            && (explains(record, config, subject, check)
+                || check.needs.iter().any(|it| names.contains(it)))
         {
             names.insert(name.clone());
         }
@@ -80,6 +84,10 @@ pub(crate) fn explains(
 /// Turns the outages that were blamed on the uplink into ordinary outages, once the uplink has been
 /// up for a while.
 pub(crate) fn release_lasting_outages(record: &mut Record, config: &MonitorConfig, now: WallTime) {
+    if config.uplink.is_none() {
+        return;
+    }
+
     let is_failing = uplink_state(record, config).is_some_and(|it| it.is_failing);
     let is_settling = checks(config).any(|name| has_just_changed(record, name, now));
     if is_failing || is_down(record, config) || is_settling {
@@ -99,8 +107,9 @@ fn has_just_changed(record: &Record, name: &Name, now: WallTime) -> bool {
 
 /// Returns the latest outage of the uplink or of one of its dependencies, even if it has ended.
 pub(crate) fn last_outage<'a>(record: &'a Record, config: &MonitorConfig) -> Option<&'a Incident> {
-    // Without an uplink check, there is no need to search the incidents.
-    config.uplink.as_ref()?;
+    if config.uplink.is_none() {
+        return inferred_uplink::last_outage(record);
+    }
     record.incidents.iter().rfind(|incident| {
         let Subject::Check(name, None) = &incident.subject else { return false };
         !incident.is_warning && checks(config).any(|it| it == name)
@@ -161,7 +170,11 @@ pub(crate) fn holds_back(
 }
 
 /// Returns when the uplink last recovered, or `None` while it is failing.
-pub(crate) fn recovered_at(record: &Record, config: &MonitorConfig) -> Option<WallTime> {
+pub fn recovered_at(record: &Record, config: &MonitorConfig) -> Option<WallTime> {
+    if config.uplink.is_none() {
+        return inferred_uplink::last_outage(record)?.ended;
+    }
+
     let uplink = uplink_state(record, config)?;
     if uplink.is_failing {
         return None;
@@ -171,6 +184,9 @@ pub(crate) fn recovered_at(record: &Record, config: &MonitorConfig) -> Option<Wa
 
 /// Returns whether the uplink is down, either by itself or because one of its dependencies is down.
 pub(crate) fn is_down(record: &Record, config: &MonitorConfig) -> bool {
+    if config.uplink.is_none() {
+        return inferred_uplink::last_outage(record).is_some_and(|it| it.ended.is_none());
+    }
     uplink_state(record, config)
         .is_some_and(|it| matches!(it.state, CheckState::Down | CheckState::Unreachable))
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
-use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig, TargetPlace};
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
 use crate::probing::reports::{NodeReport, ReportTable, SILENT_AFTER};
@@ -35,6 +35,9 @@ pub(crate) const MISSING_FOR: Duration = Duration::from_secs(600);
 
 /// The maximum time for which a failure waits for the check's dependencies to be probed (R255).
 const DEPENDENCIES_WITHIN: Duration = Duration::from_secs(120);
+
+/// How long a machine may take after its boot to start its other programs (M33).
+pub(crate) const BOOTING_FOR: Duration = Duration::from_secs(120);
 
 /// The result of a vote on whether a target is up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,6 +72,7 @@ pub(crate) enum CheckVerdict {
 /// │  │     └─ recovered
 /// │  └─ down
 /// │     └─ fresh_down
+/// │        └─ booting
 /// └─ missing
 /// ```
 ///
@@ -93,6 +97,9 @@ pub(crate) struct Tally {
     /// The number of `down` votes from probes that began after the last verdict. A vote is only
     /// included once the check's dependencies have been probed too.
     pub fresh_down: usize,
+    /// The number of `fresh_down` votes from nodes that probe their own machine, and have just
+    /// booted. Only a majority of such votes opens an incident (M33).
+    pub booting: usize,
 }
 
 impl Tally {
@@ -106,7 +113,7 @@ impl Tally {
             }
         } else if self.is_majority(self.fresh_down) {
             CheckVerdict::Down
-        } else if self.fresh_down > 0 && check.alerts_if_partly {
+        } else if self.fresh_down > self.booting && check.alerts_if_partly {
             CheckVerdict::PartlyDown
         } else if self.fresh_down > 0 {
             CheckVerdict::Partly
@@ -340,6 +347,11 @@ impl<'a> Evidence<'a> {
         }
 
         tally.fresh_down = failures.len();
+        if check.place == TargetPlace::OwnMachine && keeps(MonitorRule::BootingMachine) {
+            // The monotonic clock of a node begins at the boot of its machine.
+            let booted = LocalTime(0).after(BOOTING_FOR);
+            tally.booting = failures.iter().filter(|it| it.observation.probed < booted).count();
+        }
         (tally, failures)
     }
 
@@ -359,7 +371,7 @@ impl<'a> Evidence<'a> {
             return Participation::UnableSince(last_heard);
         }
 
-        if check.mode == CheckMode::Majority && self.isolated.contains(node) {
+        if has_shared_target(check) && self.isolated.contains(node) {
             return Participation::Isolated;
         }
 
@@ -454,7 +466,7 @@ impl<'a> Evidence<'a> {
         // that it fails to reach although other nodes reach them.
         let mut connected: BTreeSet<&Name> = BTreeSet::new();
         let mut contradicted: BTreeMap<&Name, usize> = BTreeMap::new();
-        let shared = self.config.checks.iter().filter(|(_, it)| it.mode == CheckMode::Majority);
+        let shared = self.config.checks.iter().filter(|(_, it)| has_shared_target(it));
         for (name, check) in shared {
             for report in self.current_reports(name, check) {
                 if self.vote(report) != ProbeOutcome::Down {
@@ -511,4 +523,11 @@ impl<'a> Evidence<'a> {
         };
         successes * 2 >= assigned
     }
+}
+
+/// Returns whether the nodes vote on one target that they reach over the network. Other checks
+/// neither show that a node is isolated, nor lose its vote if it is (M3, M33).
+fn has_shared_target(check: &CheckPolicy) -> bool {
+    let is_own = check.place == TargetPlace::OwnMachine && keeps(MonitorRule::OwnMachine);
+    check.mode == CheckMode::Majority && !is_own
 }

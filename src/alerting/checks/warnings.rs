@@ -10,8 +10,12 @@
 //! warning      ├──────────────────────────┤
 //! outage                 ├──────┤
 //! ```
+//!
+//! A check also gets a warning if too few nodes for an outage keep seeing its target down. Such a
+//! warning is *partial*, and the check's state stays `partly` (M34).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
@@ -25,8 +29,14 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
 use crate::probing::reports::NodeReport;
 use crate::record::identity::Renames;
-use crate::record::{Subject, SubjectState};
+use crate::record::{CheckState, Record, Subject, SubjectState};
 use crate::time::Now;
+
+/// How long a check must stay `partly`, or a node isolated, to cause a warning (M34).
+pub const PARTLY_FOR: Duration = Duration::from_secs(600);
+/// When one check gets a partial warning, so do those that would get it within this time. A node's
+/// bad route then causes one message, although its probes noticed it one after another.
+const TOGETHER_WITHIN: Duration = Duration::from_secs(120);
 
 /// For each subject, the last time at which this master raised or cleared its warning, or
 /// suppressed the warning because a dependency was down.
@@ -41,6 +51,48 @@ pub(super) struct WarningContext<'a> {
     pub(super) outage_decided: LocalTime,
     /// Whether a dependency is down.
     pub(super) is_blocked: bool,
+    /// The result of [`partly_limit`] for this pass.
+    pub(super) partly_limit: Duration,
+}
+
+/// Returns for how long a check must have been `partly` to get a warning in this pass (M34).
+pub(super) fn partly_limit(record: &Record, now: Now) -> Duration {
+    let is_any_due = record.states.values().any(|it| has_been_partly(it, PARTLY_FOR, now));
+    if is_any_due && keeps(MonitorRule::PartlyTogether) {
+        PARTLY_FOR - TOGETHER_WITHIN
+    } else {
+        PARTLY_FOR
+    }
+}
+
+/// Returns whether a subject has been `partly` for `span`, without an outage or a warning.
+fn has_been_partly(state: &SubjectState, span: Duration, now: Now) -> bool {
+    state.state == CheckState::Partly
+        && state.verdict() == ProbeOutcome::Up
+        && now.wall.since(state.since) >= span
+        && keeps(MonitorRule::LastingPartly)
+}
+
+/// Returns the votes that raise or uphold a partial warning, or `None` if there is to be no such
+/// warning. `was_partial` is whether it is raised already (M34).
+fn partial_votes<'a>(
+    evidence: &Evidence<'a>,
+    name: &Name,
+    check: &CheckPolicy,
+    was_partial: bool,
+) -> Option<Ballot<'a>> {
+    // Only a success ends the warning. So a failing node still counts if it has become isolated,
+    // and for a while if it is away.
+    let needs_success = was_partial && keeps(MonitorRule::PartlyNeedsSuccess);
+    let isolated = if needs_success { &[] } else { evidence.isolated };
+    let evidence = Evidence { isolated, ..*evidence };
+    // The check has been `partly` for long, so even results from before a failover count. They would
+    // otherwise be renewed one after another, and each cause a message.
+    let (tally, reports) = evidence.tally(name, check, &check.nodes, LocalTime(0), &[]);
+
+    let is_up_for_all = tally.up > 0 && tally.up == tally.able + tally.missing;
+    let holds = if needs_success { !is_up_for_all } else { !reports.is_empty() };
+    holds.then_some(Ballot { tally, reports, host: None })
 }
 
 impl WarningTracker {
@@ -69,10 +121,12 @@ impl WarningTracker {
 
         let Some(name) = subject.check() else { return Ballot::default() };
         let was_raised = state.warning.is_raised;
+        let was_partial = state.warning.is_partial;
         let mut outcomes = evidence.reports.of(name).iter().map(NodeReport::outcome);
 
-        // Failures alone never raise a warning.
-        if !was_raised && outcomes.all(|it| it != ProbeOutcome::Warning) {
+        // Failures alone raise a warning only if they have lasted.
+        let is_lasting = has_been_partly(state, context.partly_limit, now);
+        if !was_raised && !is_lasting && outcomes.all(|it| it != ProbeOutcome::Warning) {
             return Ballot::default();
         }
 
@@ -108,7 +162,7 @@ impl WarningTracker {
         let is_held = awaits_node || context.is_blocked || are_warnings_outages;
 
         // In this tally, `Up` means "no warning" and `Down` means "warning".
-        let is_raised = if was_raised {
+        let is_voted = if was_raised && !was_partial {
             !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)
         } else if is_held || reports.is_empty() {
             false
@@ -117,6 +171,12 @@ impl WarningTracker {
                 || !keeps(MonitorRule::WarningMajority)
         };
 
+        let may_be_partial = !is_voted && (was_partial || (is_lasting && !is_held));
+        let partial = may_be_partial.then(|| partial_votes(evidence, name, check, was_partial));
+        let partial = partial.flatten();
+        state.warning.is_partial = partial.is_some();
+
+        let is_raised = is_voted || partial.is_some();
         if is_raised != was_raised {
             self.0.insert(subject.clone(), now.local);
             state.warning.is_raised = is_raised;
@@ -128,6 +188,6 @@ impl WarningTracker {
             self.0.insert(subject.clone(), now.local);
         }
 
-        Ballot { tally, reports, host: None }
+        partial.unwrap_or(Ballot { tally, reports, host: None })
     }
 }

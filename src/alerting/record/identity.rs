@@ -9,6 +9,8 @@
 //!
 //! The uptime history of a check is stored under a *history name*, which a rename does not change.
 //!
+//! The record remembers the history name of a removed check for 30 days, in case the check returns.
+//!
 //! One edit may remove a check and give its name to another check. To keep their incidents apart,
 //! the incidents of the removed check are tagged with its history name before any rename is
 //! applied.
@@ -23,16 +25,20 @@ mod detection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{CheckMode, MonitorConfig};
+use crate::config::{CHECKS_MAX, CheckMode, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{CheckState, Incident, Record, Subject};
+use crate::record::{CheckState, Incident, Record, Subject, is_default};
 
 use detection::find_renames;
+
+/// How long a removed check can return and keep its history.
+pub(crate) const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
 
 /// The properties, other than the name, that identify a check or contact in cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,6 +46,8 @@ pub struct Definition {
     /// A hash of the entry's settings. It excludes settings that refer to other entries, and
     /// settings that only affect how the entry is displayed.
     pub fingerprint: u32,
+    /// A hash of a check's kind and whole target. It is 0 for a contact.
+    pub target: u32,
     /// The previous name of the entry, if cluster.yaml gives one in the key `was`.
     pub was: Option<Name>,
 }
@@ -70,6 +78,8 @@ impl<T> Default for ByEntry<T> {
 #[serde(default)]
 pub struct EntryIdentity {
     fingerprint: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    target: u32,
     /// The entry's previous name, from its `was` key in cluster.yaml. That rename has already been
     /// applied to the record.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,6 +91,17 @@ pub struct EntryIdentity {
     /// Whether the check waits for heartbeats from a job instead of probing a target.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_beat: bool,
+}
+
+/// A check that was removed from cluster.yaml, and gets its history back if it returns.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RemovedCheck {
+    name: Name,
+    /// See [`Definition::target`].
+    target: u32,
+    /// The name under which the uptime history of the check is stored.
+    history: Name,
+    removed: WallTime,
 }
 
 /// The names that an incident's subject and contacts had when the incident began. A name is only
@@ -120,6 +141,7 @@ impl Renames {
             | Subject::Finding(_)
             | Subject::Job(_)
             | Subject::Failover
+            | Subject::Uplink
             | Subject::Quorum(_) => {}
         }
         subject
@@ -243,7 +265,18 @@ impl Record {
             }
             self.identities.checks.insert(name.clone(), entry);
         }
+
+        // The remaining identities belong to the checks that this edit has removed.
+        self.removed.extend(previous.into_iter().filter_map(|(name, it)| {
+            Some(RemovedCheck { name, target: it.target, history: it.history?, removed: now })
+        }));
         added
+    }
+
+    /// Forgets the checks that were removed too long ago, and the oldest if there are too many.
+    pub(crate) fn forget_removed_checks(&mut self, now: WallTime) {
+        self.removed.retain(|it| now.since(it.removed) < RETURNS_WITHIN);
+        self.removed.drain(..self.removed.len().saturating_sub(CHECKS_MAX));
     }
 
     /// Returns whether the record matches `config`, so that [`Self::apply_config_edits`] has
@@ -304,6 +337,7 @@ impl Record {
             state.beat_log = None;
             state.beat_bound = None;
             state.warning.is_raised = false;
+            state.warning.is_partial = false;
 
             if !state.is_failing && state.state != CheckState::Paused {
                 state.state = CheckState::Unknown;
@@ -313,7 +347,8 @@ impl Record {
     }
 
     /// Gives each new check a unique *history name*, under which its uptime history is stored. A
-    /// new check thus does not inherit the history of an earlier check with the same name.
+    /// new check thus does not inherit the history of an earlier check with the same name, unless
+    /// that check had the same target too, and was removed recently.
     ///
     /// A history name consists of the check's name, a line feed and a timestamp. Check names
     /// contain no line feed, so the two kinds of name cannot collide.
@@ -324,9 +359,16 @@ impl Record {
         let checks_with_state: BTreeSet<&Name> =
             self.states.keys().filter_map(Subject::check).collect();
         for &name in added.iter().filter(|it| !checks_with_state.contains(**it)) {
-            if let Some(identity) = self.identities.checks.get_mut(name) {
-                identity.history = Some(format!("{name}\n{}", now.0).into());
-            }
+            let Some(identity) = self.identities.checks.get_mut(name) else { continue };
+            let returned = self.removed.iter().rposition(|it| {
+                it.name == *name
+                    && (it.target == identity.target || !keeps(MonitorRule::HistoryNeedsTarget))
+                    && keeps(MonitorRule::HistoryReturns)
+            });
+            identity.history = Some(match returned {
+                Some(index) => self.removed.remove(index).history,
+                None => format!("{name}\n{}", now.0).into(),
+            });
         }
     }
 }
@@ -335,8 +377,8 @@ fn are_same_entries(
     previous: &BTreeMap<Name, EntryIdentity>,
     current: &BTreeMap<Name, Definition>,
 ) -> bool {
-    let previous = previous.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
-    let current = current.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
+    let previous = previous.iter().map(|(name, it)| (name, it.fingerprint, it.target, &it.was));
+    let current = current.iter().map(|(name, it)| (name, it.fingerprint, it.target, &it.was));
     previous.eq(current)
 }
 
@@ -346,8 +388,9 @@ fn is_replaced(name: &Name, renames: &BTreeMap<Name, Name>) -> bool {
 }
 
 /// Creates the identity for a definition. The `history` field is left unset.
-fn identity(Definition { fingerprint, was }: &Definition) -> EntryIdentity {
-    EntryIdentity { fingerprint: *fingerprint, was: was.clone(), ..EntryIdentity::default() }
+fn identity(definition: &Definition) -> EntryIdentity {
+    let Definition { fingerprint, target, was } = definition.clone();
+    EntryIdentity { fingerprint, target, was, ..EntryIdentity::default() }
 }
 
 fn is_beat(config: &MonitorConfig, name: &Name) -> bool {

@@ -54,6 +54,9 @@ pub struct Incident {
     /// Whether the incident is a warning rather than an outage (M19).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_warning: bool,
+    /// Whether the warning is only about some nodes that keep seeing the target down (M34).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_partial: bool,
     /// The severity of the incident. It never changes, because alert receivers identify an alert by
     /// its labels, and the severity is one of them.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -74,7 +77,7 @@ pub struct Incident {
     /// not lasted beyond the end of that work (M22).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_planned: bool,
-    /// Whether the incident is explained by an outage of the cluster's own uplink (M28). Releases
+    /// Whether the incident is explained by an outage of the cluster's own uplink (M28, M35). Releases
     /// up to 0.11 discard this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_behind_uplink: bool,
@@ -134,6 +137,7 @@ impl Incident {
             acknowledged: None,
             recipients: Vec::new(),
             is_warning: false,
+            is_partial: false,
             severity: Severity::Critical,
             state_before: None,
             state_after: None,

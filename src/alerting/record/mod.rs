@@ -29,7 +29,7 @@ use crate::clock;
 use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
-use crate::record::identity::{ByEntry, EntryIdentity};
+use crate::record::identity::{ByEntry, EntryIdentity, RemovedCheck};
 use crate::record::watch::WatchRecord;
 
 pub use contact::{
@@ -62,6 +62,9 @@ pub struct Record {
     /// renames (M16).
     #[serde(skip_serializing_if = "ByEntry::is_empty")]
     pub identities: ByEntry<EntryIdentity>,
+    /// The checks that were removed recently, oldest first (M16).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<RemovedCheck>,
     /// The state of each subject that has been evaluated.
     pub states: BTreeMap<Subject, SubjectState>,
     /// The open and the recently ended incidents, sorted by number.

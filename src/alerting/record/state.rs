@@ -96,6 +96,9 @@ pub struct SubjectState {
     /// them (M27).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
+    /// Whether the target has a public name, but last answered at a private address (M35).
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_nearby: bool,
 }
 
 impl SubjectState {
@@ -148,6 +151,9 @@ pub struct Reach {
 #[serde(default)]
 pub struct WarningState {
     pub is_raised: bool,
+    /// Whether the warning is raised only because some nodes keep seeing the target down (M34).
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_partial: bool,
     /// The last few times at which `is_raised` changed, oldest first (M5).
     pub changes: Vec<WallTime>,
 }

@@ -38,6 +38,8 @@ pub enum Subject {
     /// A persistent problem that the cluster has diagnosed in itself, identified by a [`FindingId`]
     /// (M25).
     Finding(Name),
+    /// The nodes' own network connection, in a cluster that has no uplink check (M35).
+    Uplink,
 }
 
 impl Subject {
@@ -64,6 +66,7 @@ impl Subject {
             | Self::Job(_)
             | Self::Finding(_)
             | Self::Failover
+            | Self::Uplink
             | Self::Quorum(_) => None,
         }
     }
@@ -78,6 +81,7 @@ impl Subject {
             | Self::Job(_)
             | Self::Finding(_)
             | Self::Failover
+            | Self::Uplink
             | Self::Quorum(_) => None,
         }
     }
@@ -103,6 +107,8 @@ impl Subject {
             | Self::Finding(_)
             | Self::Failover
             | Self::Quorum(_) => Some(&config.watch.notify),
+            // This alert goes to the contacts whose alerts about checks it replaces.
+            Self::Uplink => Some(&[]),
             Self::Contact(_) => None,
         }
     }
@@ -115,7 +121,7 @@ impl Subject {
             | Self::Unwatched(name, _)
             | Self::Node(name)
             | Self::Service(name) => Some(name),
-            Self::Failover | Self::Quorum(_) | Self::Job(_) => Some(WHOLE_CLUSTER),
+            Self::Failover | Self::Quorum(_) | Self::Job(_) | Self::Uplink => Some(WHOLE_CLUSTER),
             Self::Finding(id) => Some(FindingId(id).service_or_node().unwrap_or(WHOLE_CLUSTER)),
             Self::Contact(_) => None,
         }
@@ -143,6 +149,7 @@ impl fmt::Display for Subject {
             Self::Job(name) => write!(f, "job {name}"),
             Self::Finding(id) => write!(f, "finding {id}"),
             Self::Failover => f.write_str("master"),
+            Self::Uplink => f.write_str("uplink"),
             Self::Quorum(node) => write!(f, "quorum at {node}"),
             Self::Unwatched(name, None) => write!(f, "monitoring of {name}"),
             Self::Unwatched(name, Some(node)) => write!(f, "monitoring of {name} on {node}"),
@@ -175,6 +182,7 @@ impl From<Subject> for String {
             | Subject::Job(_)
             | Subject::Finding(_)
             | Subject::Failover
+            | Subject::Uplink
             | Subject::Quorum(_)
             | Subject::Unwatched(..) => {
                 format!("{subject} ")
@@ -211,6 +219,8 @@ impl From<String> for Subject {
             Self::Quorum(name)
         } else if head == "master " {
             Self::Failover
+        } else if head == "uplink " {
+            Self::Uplink
         } else {
             Self::Check(head.into(), None)
         }

@@ -7,12 +7,16 @@
 //!
 //! When the connection returns, the contacts receive a recovery for the witness's alert. They are
 //! not also notified of the master's incidents, which describe the same event.
+//!
+//! In the same way, one alert about the lost connection replaces those about the sites behind it
+//! (M35).
 
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
+use crate::checks::inferred_uplink;
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Recipient, Record, Subject};
 use crate::time::in_words;
@@ -104,6 +108,31 @@ pub(crate) fn merge_sides(record: &mut Record, now: WallTime) {
         let span = in_words(incident.ended.get_or_insert(now).since(incident.since));
         let title = format!("{} was unreachable for {span}", incident.subject);
         incident.title.get_or_insert_with(|| title.into());
+    }
+}
+
+/// Takes back the unsent alerts about the outages that an inferred outage of the uplink explains.
+/// While that outage lasts, their contacts become its recipients instead (M35).
+pub(crate) fn replace_alerts_behind_uplink(record: &mut Record, now: WallTime) {
+    let Some(uplink) = inferred_uplink::recent_outage(record, now) else { return };
+    let Some(uplink_index) = record.index_of(uplink.number) else { return };
+
+    for index in 0..record.incidents.len() {
+        let incident = &record.incidents[index];
+        let is_explained = incident.is_behind_uplink
+            && incident.ended.is_none_or(|end| end >= record.incidents[uplink_index].since);
+        if !is_explained {
+            continue;
+        }
+
+        let unaware = incident.recipients.iter().filter(|it| !may_know(record, incident, it));
+        let unaware: Vec<Name> = unaware.map(|it| it.contact.clone()).collect();
+        record.incidents[index].recipients.retain(|it| !unaware.contains(&it.contact));
+
+        let uplink = &mut record.incidents[uplink_index];
+        if uplink.ended.is_none() {
+            unaware.iter().for_each(|contact| uplink.add_recipient(contact, now));
+        }
     }
 }
 

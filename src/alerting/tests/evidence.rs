@@ -258,7 +258,7 @@ fn an_outvoted_node_repeats_the_probe_of_a_costly_daily_check_only_once() {
 
     world.run_for(600);
     assert_eq!(world.targets[0].probes.len(), 1);
-    assert_eq!(world.notices_for(0), NOTHING);
+    assert!(world.committed.incidents.iter().all(|it| it.is_partial));
 }
 
 /// M31
@@ -356,7 +356,7 @@ fn an_earlier_ban_of_one_node_does_not_date_an_outage_that_spares_the_host() {
         world.targets[0].hidden_from = vec![1, 2];
         world.run_for(200);
 
-        let outage = &world.committed.incidents[0];
+        let outage = world.committed.incidents.iter().find(|it| !it.is_warning).unwrap();
         assert!((true_time(began)..=true_time(began + 4)).contains(&outage.began()), "{outage:?}");
     }
 }
@@ -438,7 +438,7 @@ fn the_time_in_which_a_name_does_not_resolve_never_counts_against_the_host() {
         world.run_for(60);
         world.targets[0].hidden_from.clear();
         world.run_for(60);
-        assert_eq!(world.notices_for(0), NOTHING);
+        assert!(matches!(&world.committed.incidents[..], [only] if only.is_partial));
     });
 }
 

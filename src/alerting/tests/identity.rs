@@ -123,7 +123,7 @@ fn definitions(revision: &str) -> BTreeMap<Name, Definition> {
         let fields: Vec<_> = entry.split(' ').collect();
         let fingerprint = fields[1].parse().unwrap();
         let was = fields.get(2).map(|it| (*it).into());
-        (fields[0].into(), Definition { fingerprint, was })
+        (fields[0].into(), Definition { fingerprint, target: fingerprint, was })
     });
     entries.collect()
 }
@@ -187,7 +187,9 @@ fn a_rename_is_recognized_only_if_it_is_unambiguous_or_declared_with_was() {
         (&["a 1", "b 2 a", "a 3, b 2 a", "a 3, c 2 a"], &["new", "a"]),
         (&["a 1, b 2", "a 1, b 2 a"], &["a", "b"]),
         (&["a 1", "x 9", "b 2 a"], &["new"]),
-        (&["a 1", "x 9", "a 1"], &["new"]),
+        (&["a 1", "x 9", "a 1"], &["a"]),
+        (&["a 1", "x 9", "a 2"], &["new"]),
+        (&["a 1", "b 1", "x 9", "b 1"], &["a"]),
     ] {
         assert_eq!(histories(revisions), expected, "{revisions:?}");
     }

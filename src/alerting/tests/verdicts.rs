@@ -11,6 +11,7 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::currency::UptimeCounter;
+use crate::record::identity::RETURNS_WITHIN;
 use crate::record::{CheckState, Record};
 use crate::tests::sim::world::{World, check_name, config};
 use crate::time::Now;
@@ -477,7 +478,7 @@ fn a_job_that_never_runs_opens_an_incident() {
 }
 
 #[test]
-fn removing_the_last_check_ends_its_incident_and_empties_the_record() {
+fn removing_the_last_check_ends_its_incident_and_finally_empties_the_record() {
     let mut world = settled(3, config(3, 1, 1));
     world.down_for(0, 20);
 
@@ -487,6 +488,9 @@ fn removing_the_last_check_ends_its_incident_and_empties_the_record() {
 
     assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
     assert!(world.arrivals[1].message.notices[0].incident.is_withdrawn);
+
+    world.second += RETURNS_WITHIN.as_secs();
+    world.run_for(10);
     assert_eq!(*world.committed, Record::default());
 }
 

@@ -106,6 +106,10 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
         check.copy_files(options, "bearer=bearer_token_file bearer=authorization.credentials_file");
     }
 
+    if !target.contains("://") && (check.has("bearer") || check.has("password")) {
+        check.note("it has no scheme, so its login goes over plain HTTP, as the exporter's did");
+    }
+
     let statuses = options.texts("valid_status_codes");
     http_expectations(check, options, &statuses);
     http_redirects(check, options, &statuses, is_https);

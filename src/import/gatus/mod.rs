@@ -5,6 +5,7 @@ mod alerts;
 mod conditions;
 
 use quorate_settings::duration;
+use quorate_settings::yaml_edit::YamlValue;
 
 use self::alerts::Alert;
 use super::conversion::{Conversion, Drafted};
@@ -113,11 +114,15 @@ fn check(endpoint: &Foreign, alerts: &[Alert<'_>], providers: &[Foreign]) -> Dra
     let mut check = EntryDraft::default();
     if endpoint.has("url") {
         target(&mut check, endpoint)?;
+        check.allow_other_hosts();
         schedule(&mut check, endpoint, &deliverable(alerts, providers));
     } else if endpoint.has("token") {
         check.span("beat", endpoint.text("heartbeat.interval"));
         if !check.has("beat") {
             check.text("beat", "366d").note("it has no heartbeat, so it gets the longest period");
+        } else if is_whole_days(&check) {
+            // The default grace of such a period is more than an hour, which the endpoint lacks.
+            check.text("grace", "5m");
         }
         check.copy(endpoint, "token=token").note_new_beat_url();
         if alerts.iter().any(|alert| alert.fails > 1 || alert.rises > 1) {
@@ -307,6 +312,12 @@ fn domain(endpoint: &Foreign) -> Option<EntryDraft> {
         check.note(&format!("it assumes that {name} is the registered domain of {host}"));
     }
     Some(check)
+}
+
+/// Returns whether the period of the beat `check` is a whole number of days.
+fn is_whole_days(check: &EntryDraft) -> bool {
+    let Some(YamlValue::Word(period)) = check.value_of("beat") else { return false };
+    duration::parse(period).is_ok_and(|period| period.as_secs() % (DAY_MINUTES * 60) == 0)
 }
 
 /// Sets the request of an HTTP check: its method, body and headers, and whether it follows

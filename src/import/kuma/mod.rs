@@ -161,7 +161,13 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         if let Ok(contact) = &mut drafted {
             contact.seconds("repeat", Some(recipients.repeat_s(row.text("id"))));
         }
-        conversion.contact(config, [row.text("id"), row.text("name")], drafted);
+
+        // `isDefault` is the switch "Default enabled" in NotificationDialog.vue.
+        let is_default = config.is_on("isDefault");
+        let name = conversion.contact(config, [row.text("id"), row.text("name")], drafted);
+        if is_default {
+            conversion.marked_contacts.get_or_insert_default().extend(name);
+        }
     }
 
     let mut pages = StatusPages::of(root, &tables);

@@ -38,6 +38,7 @@ pub(super) fn check(monitor: &Foreign, tables: &Tables<'_>) -> Drafted {
         schedule::of_push(check.note_new_beat_url(), monitor);
     } else {
         target(&mut check, monitor, tables)?;
+        check.allow_other_hosts();
         schedule::of_probe(&mut check, monitor);
     }
 

@@ -72,9 +72,6 @@ pub(super) fn contact(config: &Foreign) -> Drafted {
     if provider == "slack" && config.is_on("slackchannelnotify") {
         mention(&mut contact, "<!channel>");
     }
-    if config.is_on("isDefault") {
-        contact.note("new checks get it only after `quorate contact set NAME --default`");
-    }
     Ok(contact)
 }
 

@@ -11,10 +11,9 @@
 //! | `set`, `pause`, `resume` | is ignored | fails |
 //! | `remove` | must match exactly | submits the edit anyway |
 //!
-//! After the edit, `add` and `set` also probe the changed check, or print the details of the
+//! `add` and `set` also probe the changed check (see `first_probe`), or print the details of the
 //! changed page.
 
-use quorate_alerting::config::CheckMode;
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
@@ -24,21 +23,15 @@ use quorate_cli::command::{
 };
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
 use quorate_cli::input::invalid;
-use quorate_cli::query::watch::Printable;
-use quorate_cli::terminal::console::{Console, Format};
-use quorate_protocol::membership::MemberRole;
+use quorate_cli::terminal::console::Console;
 use quorate_settings::keys::Mapping;
-use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_settings::{assignment, cluster, spelling};
+use quorate_settings::{assignment, spelling};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::{clock, time_zone};
 
-use super::report;
+use super::first_probe;
 use crate::contact::phrases::shell_operand;
-use crate::daemon::control::MonitorRequest;
-use crate::formats::{ProbesReport, ReportedOutcome};
-use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
+use crate::settings::{self, CHECK, CONTACT, Monitoring, local_zone, review};
 
 /// Describes one of the lists in cluster.yaml that these commands edit.
 struct List {
@@ -109,25 +102,27 @@ impl Verb {
     }
 }
 
-const NO_PROBE: Flag = switch("no-probe", "do not probe the check afterwards");
+const NO_PROBE: Flag = switch("no-probe", "do not probe the check");
 const DEFAULT: Flag = switch("default", "alert it about nodes, and checks without `notify`");
+const NO_DEFAULT: Flag = switch("no-default", "alert it only about checks that name it");
+const REPLACE: Flag = switch("replace", "replace an entry of this name that has another kind");
 
 const EXITS: &[(u8, &str)] = &[REJECTED, INVALID_EDIT, UNREACHABLE, UNDECIDED, DENIED];
 
 pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
-    flags: &[NO_PROBE, DRY_RUN, WAIT, JSON],
-    about: "Writes the check into cluster.yaml, in place of one with the same name. One\n\
-         KEY is its kind: http=URL, tcp=HOST:PORT, ping=HOST, tls=HOST, dns=NAME,\n\
+    flags: &[REPLACE, NO_PROBE, DRY_RUN, WAIT, JSON],
+    about: "Writes the check into cluster.yaml, in place of one of the same name and kind.\n\
+         One KEY is its kind: http=URL, tcp=HOST:PORT, ping=HOST, tls=HOST, dns=NAME,\n\
          udp=HOST:PORT, domain=NAME, command='PROGRAM ARGUMENT', process=NAME,\n\
-         unit=NAME, or beat=TIME or beat='CRON SCHEDULE ZONE'. Write nested\n\
+         unit=NAME, or beat=TIME or beat='CRON SCHEDULE [ZONE]'. Write nested\n\
          keys with a dot (expect.status=200), lists of names with commas\n\
          (notify=ops,phone), and anything else as YAML in brackets. every=TIME is the\n\
          interval, group=NAME the heading above it on the pages, and public=true shows\n\
-         it on the public page. With alert_partly=true, you are also alerted if only one\n\
-         node fails, such as a witness outside. All keys are in configuration.md.\n\
-         Without --json, it then probes the check from all nodes and shows the results,\n\
-         which do not change the exit code.",
+         it on the public page. All keys are in configuration.md. Without --json, it\n\
+         probes the check from all nodes and shows the results. It refuses a URL that\n\
+         redirects to another host, unless the check has expect= or redirects=. Other\n\
+         results do not change the exit code.",
     exits: EXITS,
     examples: "quorate check add shop https://shop.example.net/health expect=200\n\
                quorate check add db tcp=10.0.0.5:5432 every=10s group=Storage public=true\n\
@@ -170,7 +165,8 @@ pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
     flags: &[DRY_RUN, WAIT, JSON],
     about: "An open incident of the check ends. The check is also removed from `needs`,\n\
             `uplink` and maintenance windows. A window that covers nothing else is\n\
-            removed.",
+            removed. If the check returns within 30 days, with its name and its target,\n\
+            it has its history again.",
     exits: EXITS,
     examples: "quorate check remove shop",
     ..spec("check remove", Monitor, "remove a check", parse)
@@ -178,29 +174,24 @@ pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
 
 pub(crate) const CONTACT_ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CONTACT", "KEY=VALUE"),
-    flags: &[DEFAULT, DRY_RUN, WAIT, JSON],
-    about: "Writes the contact into cluster.yaml, in place of one with the same name. One\n\
-         KEY is its kind: email, ntfy, slack, discord, teams, telegram, matrix, gotify,\n\
-         pushover, pagerduty, alertmanager, webhook or command. Other users can read\n\
-         command lines, so give a secret as a file that each node has:\n\
+    flags: &[DEFAULT, NO_DEFAULT, REPLACE, DRY_RUN, WAIT, JSON],
+    about: "Writes the contact into cluster.yaml, in place of one of the same name and kind.\n\
+         One KEY is its kind: email, ntfy, slack, discord, teams, telegram, matrix,\n\
+         gotify, pushover, pagerduty, alertmanager, webhook or command. While there is no\n\
+         default contact, a new contact becomes one. Other users can read command lines,\n\
+         so give a secret as a file that each node has:\n\
          email.password.file=/etc/quorate/secrets/smtp. Each kind has a recipe in\n\
          contacts.md.",
     exits: EXITS,
-    examples: "quorate contact add phone ntfy=https://ntfy.sh/YOUR-TOPIC --default\n\
+    examples: "quorate contact add phone ntfy=https://ntfy.sh/YOUR-TOPIC\n\
                quorate contact add ops email.to=ops@example.net \\\n  \
-         email.server=smtp.example.net:587",
+         email.server=smtp.example.net:587 --default",
     ..spec("contact add", Monitor, "add a recipient of alerts, or replace it", parse)
 };
 
 pub(crate) const CONTACT_SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CONTACT", "KEY=VALUE"),
-    flags: &[
-        DEFAULT,
-        switch("no-default", "alert it only about checks that name it"),
-        DRY_RUN,
-        WAIT,
-        JSON,
-    ],
+    flags: &[DEFAULT, NO_DEFAULT, DRY_RUN, WAIT, JSON],
     about: "Changes these keys, written as for `quorate contact add`, and keeps the others.\n\
             KEY= removes a key. With --default or --no-default, no KEY is needed.",
     exits: EXITS,
@@ -254,23 +245,47 @@ pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
 /// After the edit, the action also prints the details of a changed page, or probes a changed check.
 fn parse(args: &mut Args) -> Parsed {
     let shows_page = matches!(args.command, Some("page add" | "page set")) && !args.has("dry-run");
-    let saves_check =
-        matches!(args.command, Some("check add" | "check set")) && !args.has("dry-run");
-    let is_probed = saves_check && !args.has("no-probe") && !args.has("json");
-    let command = EntryCommand::parse(args)?;
+    let is_probed = matches!(args.command, Some("check add" | "check set"))
+        && !["dry-run", "no-probe", "json"].iter().any(|flag| args.has(flag));
+    let mut command = EntryCommand::parse(args)?;
     let flags = ChangeFlags::parse(args)?;
 
     action(move |paths, console| {
-        let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
-        let name = command.name_in(settings.as_ref());
-        command.check_existence(name, settings.as_ref(), console)?;
+        let body = committed(&paths.socket)?.body;
+        let settings = settings::parse(&body).map_err(invalid)?;
+        let settings = settings.as_ref();
+        command.check_existence(settings, console)?;
 
-        let edits =
-            command.edits(settings.as_ref()).map_err(|why| Failure::new(Exit::Usage, why))?;
+        let usage = |why| Failure::new(Exit::Usage, why);
+        let is_first_contact = command.is_first_contact(settings, &body);
+        if is_first_contact {
+            command.is_default = Some(true);
+        }
+        let name = command.name_in(settings);
+        let mut edits = command.edits(settings).map_err(usage)?;
         let final_name = new_name(&edits).unwrap_or(name).to_owned();
-        let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
+        edits.extend(command.edit_of_zone(settings, &body, &final_name).map_err(usage)?);
 
-        if shows_page && exit == Exit::Done {
+        let mut results = None;
+        if is_probed && command.final_kind(settings) == Some("http") {
+            let before = settings.and_then(|it| it.check(name)).map(|it| &**it);
+            results = first_probe::try_unsaved(&paths.socket, &body, &edits, before, &final_name)?;
+        }
+
+        let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
+        if exit != Exit::Done {
+            return Ok(exit);
+        }
+
+        if is_first_contact && !flags.dry_run {
+            console.note(&format!(
+                "{final_name} is the default contact, because there was none: it gets the alerts \
+                 about nodes, and about all checks without `notify`. To decline that, run:"
+            ));
+            let operand = shell_operand(&final_name);
+            console.note(&format!("  quorate contact set --no-default {operand}"));
+        }
+        if shows_page {
             let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
             if let Some(text) = settings.and_then(|it| it.describe_page(&final_name)) {
                 console.note(&text);
@@ -279,23 +294,13 @@ fn parse(args: &mut Args) -> Parsed {
 
         // The check is already saved at this point. So if probing it fails, only print a note, and
         // still exit with success.
-        if saves_check && exit == Exit::Done {
-            let outcome = committed(&paths.socket).and_then(|document| {
-                let Some(saved) = settings::parse(&document.body).map_err(invalid)? else {
-                    return Ok(());
-                };
-                warn_of_port(&saved, &final_name, console);
-                if is_probed {
-                    probe(&paths.socket, &document.body, &saved, &final_name, console)?;
-                }
-                Ok(())
-            });
-            if let Err(Failure { message, .. }) = outcome {
-                let again = format!("quorate check test {final_name}");
-                console.note(&format!(
-                    "the check is saved, but was not probed: {message}; try {again}"
-                ));
-            }
+        if is_probed
+            && let Err(Failure { message, .. }) =
+                first_probe::show(&paths.socket, &final_name, results, console)
+        {
+            let again = format!("quorate check test {final_name}");
+            console
+                .note(&format!("the check is saved, but was not probed: {message}; try {again}"));
         }
         Ok(exit)
     })
@@ -312,6 +317,8 @@ pub(crate) struct EntryCommand {
     /// `Some(true)` for `--default`, which makes the entry a default contact, and `Some(false)` for
     /// `--no-default`.
     is_default: Option<bool>,
+    /// Whether `add` may replace an entry of another kind.
+    may_replace: bool,
 }
 
 impl EntryCommand {
@@ -346,7 +353,8 @@ impl EntryCommand {
             )));
         }
 
-        let command = Self { list, verb, name, assignments, is_default };
+        let may_replace = args.has("replace");
+        let command = Self { list, verb, name, assignments, is_default, may_replace };
         // Validate the arguments before contacting the daemon, unless one of them removes a key
         // (`KEY=`). Whether a removal is valid depends on the kind of the existing entry, which
         // only the daemon knows.
@@ -392,20 +400,80 @@ impl EntryCommand {
         }
     }
 
-    /// Checks that `settings` have an entry called `name`. A missing entry is an error for `set`,
-    /// `pause` and `resume`. For `remove` it is no error, but a hint is printed if the name exists
-    /// in another letter case.
+    /// Returns whether the command adds a contact while there is no default contact, and does not
+    /// say whether it is to be one. `body` is the text of cluster.yaml. Adding a contact again does
+    /// not make it a default contact, because that may have been declined.
+    fn is_first_contact(&self, settings: Option<&Monitoring>, body: &str) -> bool {
+        self.list.key == CONTACTS.key
+            && self.verb == Verb::Add
+            && self.is_default.is_none()
+            && self.present_kind(settings).is_none()
+            && review::default_contacts(body).is_empty()
+    }
+
+    /// Returns the kind that the entry has in `settings`, or `None` if there is no such entry.
+    fn present_kind(&self, settings: Option<&Monitoring>) -> Option<&'static str> {
+        (self.list.kind)(settings?, self.name_in(settings))
+    }
+
+    /// Returns the kind that the entry has after `add` or `set`, as far as the arguments are valid.
+    fn final_kind(&self, settings: Option<&Monitoring>) -> Option<&'static str> {
+        let typed = match self.edit_for_add() {
+            Ok(YamlEdit::PutEntry(_, YamlValue::Table(keys))) => keys,
+            Ok(_) | Err(_) => Vec::new(),
+        };
+        let mut kinds = self.list.mapping.kinds.iter().map(|kind| kind.key.name);
+        let kind = kinds.find(|kind| typed.iter().any(|(key, _)| key == kind));
+        kind.or_else(|| self.present_kind(settings))
+    }
+
+    /// Returns the edit that adds the local time zone to a typed schedule without one. A schedule
+    /// that the check has already keeps its meaning. `body` is the text of cluster.yaml, and
+    /// `final_name` is the name of the check after the other edits.
+    fn edit_of_zone(
+        &self,
+        settings: Option<&Monitoring>,
+        body: &str,
+        final_name: &str,
+    ) -> Result<Option<YamlEdit>, String> {
+        let kind = if self.verb == Verb::Set { self.present_kind(settings) } else { None };
+        let pairs = assignment::usual_pairs(self.list.mapping, &self.assignments, kind)?;
+        let Some((_, beat)) = pairs.iter().find(|(key, _)| key == "beat") else { return Ok(None) };
+
+        let is_new = || local_zone::beat_of(body, self.name_in(settings)).as_ref() != Some(beat);
+        if !local_zone::beat_lacks_zone(beat) || !is_new() {
+            return Ok(None);
+        }
+        Ok(local_zone::edit_of_beat(final_name, beat, &local_zone::of_command(body)?))
+    }
+
+    /// Checks whether `settings` have the entry. A missing entry is an error for `set`, `pause` and
+    /// `resume`. For `remove` it is no error, but a hint is printed if the name exists in another
+    /// letter case. For `add`, an entry of another kind is an error.
     fn check_existence(
         &self,
-        name: &str,
         settings: Option<&Monitoring>,
         console: &mut Console<'_>,
     ) -> Result<(), Failure> {
         let noun = self.list.noun;
+        let name = self.name_in(settings);
         let existing_names = (self.list.names)(settings);
 
         match self.verb {
-            Verb::Add => {}
+            Verb::Add => {
+                if let Some(present) = self.present_kind(settings)
+                    && let Some(new) = self.final_kind(settings)
+                    && new != present
+                    && !self.may_replace
+                {
+                    let message = format!(
+                        "nothing was changed: the {noun} `{name}` exists, and has the kind \
+                         {present}. To have both, give the {new} {noun} another name. To replace \
+                         it, add --replace"
+                    );
+                    return Err(Failure::new(Exit::BadData, message));
+                }
+            }
             Verb::Remove => {
                 let case_corrected = review::meant(name, &existing_names);
                 if case_corrected != name {
@@ -488,96 +556,4 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
     let YamlEdit::At(path, Some(YamlValue::Word(name))) = edits.last()? else { return None };
     let [_list, _old_name, key] = &path[..] else { return None };
     (*key == "name").then_some(name)
-}
-
-fn warn_of_port(settings: &Monitoring, name: &str, console: &mut Console<'_>) {
-    if let Some(check) = settings.check(name)
-        && check.kind() == "tcp"
-        && let Some(warning) = settings::checks::port_warning(&check.target())
-    {
-        console.note(&format!("warning: {warning}"));
-    }
-}
-
-/// Probes a check that was just saved, and prints the result of each node. Paused checks and beat
-/// checks are not probed. Also prints hints about likely mistakes in the settings.
-fn probe(
-    socket: &ResolvedPath,
-    document: &str,
-    settings: &Monitoring,
-    name: &str,
-    console: &mut Console<'_>,
-) -> Result<(), Failure> {
-    let policy = settings.config.checks.get(name);
-    if let Some(schedule) = policy.and_then(|it| it.beat.schedule.as_ref())
-        && schedule.zone == "UTC"
-        && !is_in_utc()
-    {
-        console.note(
-            "note: the schedule is in UTC, unlike this machine. If the job follows local \
-             time, append its zone, such as Europe/Berlin",
-        );
-    }
-
-    let has_probe = settings.check(name).is_some_and(|it| it.probe.is_some());
-    let is_active = policy.is_some_and(|it| !it.is_paused);
-    if !has_probe || !is_active {
-        return Ok(());
-    }
-
-    let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
-    results.print(Format::Text, console)?;
-
-    if let Some(command) = super::probe::proposal_of_nodes(settings, &results) {
-        console.note("only some nodes reach the target. If the others are not meant to, run:");
-        console.note(&format!("  {command}"));
-    } else if let Some(witness) = outvoted_witness(document, settings, &results)? {
-        console.note(&format!(
-            "note: a failure that only {witness} sees causes no alert. If that is your view from \
-             outside, run:"
-        ));
-        console.note(&format!("  quorate check set {} alert_partly=true", shell_operand(name)));
-    }
-    Ok(())
-}
-
-/// Returns the name of a witness that probes this check and reached its target in `results`, but
-/// that the other nodes could outvote.
-///
-/// A witness is a node that votes but never becomes master. It often runs at another site, so the
-/// user may expect it to test the target from outside. But a failure that only the witness sees
-/// causes no alert, and the caller warns about that.
-fn outvoted_witness(
-    document: &str,
-    settings: &Monitoring,
-    results: &ProbesReport,
-) -> Result<Option<String>, Failure> {
-    let Some(policy) = settings.config.checks.get(results.check.as_str()) else { return Ok(None) };
-
-    // A node cannot be outvoted in three cases:
-    // - The nodes do not vote on a common target.
-    // - Only one node probes the check.
-    // - `alert_partly` is set, so a failure causes an alert even if only a minority sees it.
-    let votes_on_one_target = policy.mode == CheckMode::Majority && policy.target.is_some();
-    if !votes_on_one_target || policy.nodes.len() < 2 || policy.alerts_if_partly {
-        return Ok(None);
-    }
-
-    let members = cluster::parse_agreed(document, "cluster.yaml").map_err(invalid)?.members;
-    let is_witness = |node: &str| {
-        members.all().any(|member| member.id.as_str() == node && member.role == MemberRole::Witness)
-    };
-    let mut reached = results.probes.iter().filter(|probe| probe.outcome == ReportedOutcome::Up);
-    Ok(reached.find(|probe| is_witness(&probe.node)).map(|probe| probe.node.clone()))
-}
-
-/// Returns whether the local time zone is equal to UTC both in summer and in winter.
-fn is_in_utc() -> bool {
-    const HALF_YEAR_S: u64 = 183 * 86_400;
-    let zone = time_zone::of_process();
-    let now_s = clock::wall_ms() / 1000;
-    [now_s, now_s + HALF_YEAR_S].iter().all(|at| {
-        let (offset_s, _) = time_zone::offset_at(zone.as_ref(), *at);
-        offset_s == 0
-    })
 }

@@ -9,6 +9,7 @@ pub mod pages;
 pub mod probe;
 mod render;
 pub mod window;
+mod first_probe;
 
 use core::time::Duration;
 

@@ -5,17 +5,20 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cli::args::{Args, UsageError};
+use quorate_cli::client::committed;
 use quorate_cli::command::{Parsed, action};
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
+use quorate_cli::input::invalid;
 use quorate_protocol::time::as_ms;
-use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_settings::{spelling, time};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue, entries};
+use quorate_settings::{spelling, time, yaml};
+use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 use tz::TimeZone;
 
 use super::meant;
-use crate::settings::review;
 use crate::settings::silences::SILENCE;
+use crate::settings::{local_zone, review};
 
 /// The flags that define a recurring window. Each has the same name as its key in cluster.yaml.
 const RECURRING: [&str; 3] = ["daily", "weekly", "monthly"];
@@ -88,10 +91,37 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
             keys.push(("group".to_owned(), group));
         }
 
-        let window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
+        let mut window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
+        if is_recurring {
+            add_zone(&mut window, &committed(&paths.socket)?.body)?;
+        }
         let change = Change::Entries(vec![make_edit("silences", window)]);
         change::edit(&paths.socket, &change, flags, console)
     })
+}
+
+/// Adds the local time zone to the schedule of a recurring `window` that has none. `body` is the text
+/// of cluster.yaml. If it has this very window already, the command refers to that one.
+fn add_zone(window: &mut YamlValue, body: &str) -> Result<(), Failure> {
+    let tree = yaml::read(body, "cluster.yaml").map_err(invalid)?;
+    if entries::position(&tree, "silences", &window.tree()).is_some() {
+        return Ok(());
+    }
+
+    let YamlValue::Table(keys) = window else { return Ok(()) };
+    for (key, value) in keys {
+        if let YamlValue::Text(schedule) | YamlValue::Word(schedule) = value
+            && RECURRING.contains(&key.as_str())
+            && local_zone::window_lacks_zone(schedule)
+        {
+            let zone =
+                local_zone::of_command(body).map_err(|why| Failure::new(Exit::Usage, why))?;
+            if let Some(local) = local_zone::with_zone(schedule, &zone) {
+                *schedule = local;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether the arguments give an end time with `--for`, or with `--until` but no `--from`. Such an

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_alerting::config::{CheckMode, CheckPolicy};
-use quorate_probe::settings::probes::ProbeTarget;
 use quorate_protocol::text::Name;
+use quorate_settings::address::is_private;
 use quorate_settings::host_port::HostPort;
 use quorate_settings::names;
 
 use super::routes::ContactRoute;
-use crate::settings::{Check, Monitoring};
+use crate::settings::{Check, Monitoring, place};
 
 /// The network locations of the contacts, the voters and the services.
 pub struct AlertTopology<'a> {
@@ -223,30 +223,10 @@ fn hops(route: &ContactRoute) -> impl Iterator<Item = &HostPort> {
     route.proxy.iter().chain([&route.server])
 }
 
-fn is_private(ip: &IpAddr) -> bool {
-    ip.is_loopback()
-        || match ip {
-            // Also treat 100.64.0.0/10 as private, because overlay networks use that range.
-            IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..128, ..]),
-            IpAddr::V6(ip) => ip.is_unique_local(),
-        }
-}
-
 /// Returns the host whose failure would take `check` down, if the check names one. Returns `None`
 /// for an inverted check, which is up when its target fails.
 fn target_of(check: &Check) -> Option<Target<'_>> {
-    let address = match &check.probe.as_ref().filter(|probe| !probe.is_inverted)?.target {
-        ProbeTarget::Http(http) => {
-            return Some(Target { host: &http.url.host, port: Some(http.url.port) });
-        }
-        ProbeTarget::Ping(host) => return Some(Target { host, port: None }),
-        ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => &tcp.address,
-        ProbeTarget::Udp(udp) => &udp.address,
-        ProbeTarget::Dns(dns) => dns.server.as_ref()?,
-        ProbeTarget::Command(_)
-        | ProbeTarget::Process(_)
-        | ProbeTarget::Unit(_)
-        | ProbeTarget::Domain(_) => return None,
-    };
-    Some(Target { host: &address.host, port: Some(address.port) })
+    let probe = check.probe.as_ref().filter(|probe| !probe.is_inverted)?;
+    let (host, port) = place::address_of(probe)?;
+    Some(Target { host, port })
 }

@@ -66,9 +66,11 @@ pub(crate) fn is_about_cluster(notice: &Notice) -> bool {
         | Subject::Finding(_)
         | Subject::Failover
         | Subject::Quorum(_) => true,
-        Subject::Check(..) | Subject::Contact(_) | Subject::Job(_) | Subject::Unwatched(..) => {
-            false
-        }
+        Subject::Check(..)
+        | Subject::Contact(_)
+        | Subject::Job(_)
+        | Subject::Unwatched(..)
+        | Subject::Uplink => false,
     }
 }
 
@@ -166,6 +168,7 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
         | Subject::Job(_)
         | Subject::Node(_)
         | Subject::Service(_)
+        | Subject::Uplink
         | Subject::Unwatched(..) => general_sentence(notice, &name, &lasted, limit),
     }
 }
@@ -249,6 +252,7 @@ pub(super) fn check_name(subject: &Subject) -> String {
         | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Quorum(_) => subject.to_string(),
     }
 }
@@ -288,6 +292,7 @@ pub(super) fn name_to_acknowledge(notice: &Notice) -> Option<&str> {
         | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Quorum(_)) => other.silence_name(),
     };
 

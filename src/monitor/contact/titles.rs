@@ -94,6 +94,7 @@ fn is_redundant(notice: &Notice, impact: Option<&Impact>, quorum: Option<&Notice
         | Subject::Contact(_)
         | Subject::Node(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Unwatched(..)
         | Subject::Job(_)
         | Subject::Finding(_) => false,
@@ -155,6 +156,7 @@ fn noun(notice: &Notice) -> Option<&'static str> {
         Subject::Node(_) => Some("node"),
         Subject::Service(_) => Some("service"),
         Subject::Job(_) => Some("job"),
+        Subject::Uplink => Some("uplink"),
         Subject::Finding(_) | Subject::Failover | Subject::Quorum(_) => None,
     }
 }

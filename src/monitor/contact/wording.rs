@@ -390,6 +390,7 @@ impl<'a> Wording<'a> {
             | Subject::Service(_)
             | Subject::Job(_)
             | Subject::Finding(_)
+            | Subject::Uplink
             | Subject::Unwatched(..) => ("Reason was", "Subject"),
             Subject::Failover | Subject::Quorum(_) => ("Result", "Subject"),
         };

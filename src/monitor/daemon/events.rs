@@ -145,6 +145,7 @@ fn codes_of(incident: &Incident) -> Option<IncidentCodes> {
         | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Quorum(_) => None,
     }
 }

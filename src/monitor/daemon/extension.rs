@@ -109,7 +109,10 @@ impl Extension for Monitor {
     }
 
     fn observe_cluster(&self, status: &StatusReport, reports: &SelfReports) {
-        let sample = samples::sample(status, reports);
+        let mut sample = samples::sample(status, reports);
+        for node in &self.committed().record.isolated {
+            sample.findings.push(samples::isolation_sample(status, node));
+        }
         let now = self.now().local;
 
         let mut roster = self.watch.roster();

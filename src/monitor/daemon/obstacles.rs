@@ -122,12 +122,15 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     }
 
     for node in &view.record.isolated {
-        let message = format!("{node} reaches none of the targets that other nodes reach");
-        add(&mut found, Code::ProbesIsolated, Risk, message);
+        add(&mut found, Code::ProbesIsolated, Risk, isolation_message(node));
     }
 
     add_delivery_failures(view, &mut found);
     found
+}
+
+pub(super) fn isolation_message(node: &str) -> String {
+    format!("{node} reaches none of the targets that other nodes reach")
 }
 
 /// Adds the obstacles for messages that have not reached a contact. Contacts that are paused or

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_alerting::checks::uncounted::reprobe_uncounted;
+use quorate_alerting::checks::uplink;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::common_cause::CommonCause;
@@ -303,12 +304,15 @@ impl Prober {
 
     /// Probes failing checks again just before their delayed alerts are sent, because the targets
     /// may have recovered in the meantime (M31, N17). An alert is delayed while its contact is
-    /// unreachable, or while the check is silenced.
+    /// unreachable, while the uplink is down, or while the check is silenced.
     fn reprobe_held_back(&mut self, old: &CommittedState, new: &CommittedState, time: LocalTime) {
         // Whether this commit records that a voter could connect to a contact's server again. If
         // so, the alerts that were waiting for that server are about to be sent.
         let has_reconnected =
             new.shown.record.last_connection() > old.shown.record.last_connection();
+        let uplink_recovered =
+            |state: &CommittedState| uplink::recovered_at(&state.shown.record, state.config());
+        let has_reconnected = has_reconnected || uplink_recovered(new) > uplink_recovered(old);
         // The checks that are still down although their maintenance window or silence has just
         // ended. Their alerts are about to be sent.
         let overrun = new.shown.record.overrun_since(&old.shown.record);

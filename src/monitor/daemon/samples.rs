@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_alerting::checks::warnings::PARTLY_FOR;
 use quorate_alerting::cluster::blackout::Downtime;
 use quorate_alerting::cluster::findings::{FindingSample, FindingsSample};
 use quorate_alerting::cluster::roster::OwnObstacle;
@@ -39,6 +40,8 @@ use quorate_wire::programs::{ClusterPrograms, ProgramState};
 use quorate_wire::services::{
     Endurance, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
+
+use crate::daemon::obstacles;
 
 /// How long a node may go without fetching a changed service definition (`quorate service pull`)
 /// before an incident is opened. The delay keeps a routine update from causing an alert.
@@ -84,6 +87,19 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             .chain([&status.node])
             .map(|it| it.as_str().into())
             .collect(),
+    }
+}
+
+/// Returns the sample for an isolated `node`, whose failures the master ignores. It opens one
+/// warning, in place of one about each check that the node fails to reach (M34).
+pub(super) fn isolation_sample(status: &StatusReport, node: &str) -> FindingSample {
+    let code = Code::ProbesIsolated;
+    let text = obstacles::isolation_message(node);
+    FindingSample {
+        advice: code.row().advice.into(),
+        is_cause: !status.has_maintenance(),
+        delay_min: PARTLY_FOR,
+        ..unsettled_sample(&format!("{code} on {node}"), Some(node), &text)
     }
 }
 

@@ -49,6 +49,7 @@ pub(super) fn key_of(subject: &Subject) -> u64 {
         | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Quorum(_)
         | Subject::Unwatched(..) => {
             return hash(HASH_START, String::from(subject.clone()).as_bytes());

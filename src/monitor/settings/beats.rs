@@ -42,10 +42,10 @@ keys! {
         /// How late a `beat` may be.
         #[label = "Grace time"]
         #[help = "How late the job may report. Default: a tenth of the period, at most 5 \
-                  minutes; with a schedule, at most an hour."]
+                  minutes, and an hour more for whole days; with a schedule, at most an hour."]
         grace: Option<Duration> = duration(Duration::ZERO, LONGEST).without(
-            "a tenth of the period, between 1s and 5m; with a schedule, half of its shortest \
-             interval, at most 1h",
+            "a tenth of the period, between 1s and 5m, and 1h more for whole days; with a \
+             schedule, half of its shortest interval, at most 1h",
         ),
         /// The longest time from the reported start of a job to its result. Until then, the job is not
         /// late.
@@ -83,7 +83,12 @@ pub(super) fn read(
                 Some(_) => problem,
                 None => problem.hint("write a period like 26h, or a schedule like \"0 2 * * *\""),
             })?;
-            let default_grace = (every / 10).clamp(seconds(1), seconds(300));
+            let mut default_grace = (every / 10).clamp(seconds(1), seconds(300));
+            // A job with a period of whole days follows the local time, and one day of the year has
+            // 25 hours.
+            if every.as_secs() % hours(24).as_secs() == 0 {
+                default_grace += hours(1);
+            }
             (every, every + grace.unwrap_or(default_grace), None)
         }
     };

@@ -5,12 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_alerting::config::{CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Severity};
+use quorate_alerting::config::{
+    CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Severity, TargetPlace,
+};
 use quorate_probe::settings::probes::{self, Probe, ProbeTarget};
 use quorate_probe::settings::secret::Secret;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::text::{Name, one_line};
+use quorate_settings::address::is_loopback_address;
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
@@ -20,7 +23,7 @@ use quorate_settings::probe_kinds::{self, WARNING, WARNING_IS};
 use quorate_settings::reader::{Field, Table};
 use quorate_settings::suggest;
 
-use super::{ENTRY_NAME, NAME, beats, definition};
+use super::{ENTRY_NAME, NAME, beats, definition, place};
 
 /// The maximum number of checks that a check may depend on, directly or indirectly.
 const NEEDS_MAX: usize = 32;
@@ -146,8 +149,12 @@ keys! {
         /// Each node probes for itself, and has its own incidents.
         #[label = "Judge each node separately"]
         each: bool = SWITCH.or("false"),
-        /// Alerts even if only a minority of the nodes see the check as down.
-        #[label = "Alert if only some nodes fail"]
+        /// Makes it an outage at once if only a minority of the nodes see the check as down.
+        /// Otherwise that is a warning after ten minutes. It is always on for a `process`, a `unit`
+        /// and a loopback target.
+        #[label = "Alert at once if only some nodes fail"]
+        #[help = "Otherwise that is a warning after ten minutes. A process, a unit and a loopback \
+                  target always alert at once."]
         alert_partly: bool = SWITCH.or("false"),
     }
 }
@@ -172,18 +179,6 @@ pub struct Check {
     pub description: Option<String>,
     /// The URL of the instructions for handling an incident of this check.
     pub runbook: Option<String>,
-}
-
-/// Returns a warning if `address`, the `HOST:PORT` of a `tcp` check, is the port of MariaDB or MySQL.
-///
-/// Such a server blocks a host after `max_connect_errors` connections without a login, 100 by
-/// default. Only a login resets the count, and a standby makes none. With `skip_name_resolve`, the
-/// server does not count (seen with MariaDB 10.11).
-pub fn port_warning(address: &str) -> Option<&'static str> {
-    address.ends_with(":3306").then_some(
-        "MariaDB and MySQL block a node after 100 probes of their port. Raise max_connect_errors on \
-         the server to 4294967295, or set skip_name_resolve if no grant uses a host name",
-    )
 }
 
 impl Check {
@@ -237,6 +232,8 @@ struct Scope<'a> {
     /// Whether the cluster was recovered with `quorate recover`, which removes all nodes but one.
     /// If so, `on` may name nodes that are not members.
     is_recovered: bool,
+    /// Whether all members have loopback addresses.
+    is_one_machine: bool,
 }
 
 /// Parses the top-level keys `checks` and `notify`, and adds the policy of each check to `config`.
@@ -258,6 +255,7 @@ pub(super) fn read(
         config: &contacts,
         notify: top.tolerate(notify(top, config, &[]))?,
         is_recovered: top.find("forced").is_some(),
+        is_one_machine: members.all().all(|member| is_loopback_address(&member.address)),
     };
     let warning = top.field(&DEFAULT_WARNING).map(|field| WARNING_IS.parse(&field));
     let warning = top.tolerate(warning.transpose())?;
@@ -284,7 +282,10 @@ pub(super) fn read(
             let problem = item.problem(format!("two checks are named `{}`", check.name));
             top.tolerate::<()>(Err(problem.hint("names must be unique: rename or remove one")))?;
         }
-        top.tolerate(definition::add(&check.name, &table, &mut config.definitions.checks))?;
+        // A beat has no target, but its token belongs to one job.
+        let target_key = if check.probe.is_some() { check.kind() } else { "token" };
+        let definitions = &mut config.definitions.checks;
+        top.tolerate(definition::add(&check.name, &table, Some(target_key), definitions))?;
         dependents.extend(table.field(&NEEDS).map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }
@@ -333,6 +334,12 @@ fn read_entry<'a>(
     policy.severity = severity;
     policy.group = group.clone();
 
+    if let Some(probe) = &probe {
+        policy.place = place::of(probe, scope.is_one_machine);
+    }
+    let is_own_machine = policy.place == TargetPlace::OwnMachine;
+    policy.alerts_if_partly |= is_own_machine;
+
     let check = Check::new(name, probe, policy.timeout);
 
     // The master ignores the failed probes of a node that has never reached the check's target
@@ -343,7 +350,7 @@ fn read_entry<'a>(
     // expects its probe to fail. Such a check can succeed without reaching anything over the
     // network.
     let is_inverted = check.probe.as_ref().is_some_and(|probe| probe.is_inverted);
-    if check.is_local() || is_inverted {
+    if is_own_machine || is_inverted {
         policy.target = None;
     } else {
         policy.target = Some(definition::fingerprint(&check.target()));

@@ -116,9 +116,12 @@ keys! {
 
 const TIME_ZONE: Type<String> =
     text("a name such as `Europe/Berlin`", zone).spelled(Spelling::Zone).since(Release::V0_9);
-pub(super) const DEFAULT_ZONE: Key = TIME_ZONE
-    .without("that of the node that sends")
-    .key("time_zone", "The zone of the times in messages.");
+pub(super) const DEFAULT_ZONE: Key =
+    TIME_ZONE.without("that of the node that sends, or that runs the command").key(
+        "time_zone",
+        "The zone of the times in messages. Commands also write it into a new schedule that names \
+         no zone.",
+    );
 
 pub(super) const HEARTBEAT: Key = SECRET_URL
     .format("a URL, or a mapping")
@@ -230,7 +233,7 @@ pub(super) fn read(
         let policy = read_policy(&contact, table, &names)?;
         contact.is_combined = policy.combine.is_some();
         contact.time_zone = contact.time_zone.or_else(|| default_zone.clone());
-        definition::add(name, table, definitions)?;
+        definition::add(name, table, None, definitions)?;
         contacts.push((contact, policy));
     }
     Ok(contacts)

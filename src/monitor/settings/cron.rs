@@ -92,7 +92,8 @@ pub(crate) fn set_zones(
     zones.into_iter().filter(|(_, zone)| zone.is_none()).map(|(name, _)| name).collect()
 }
 
-fn is_valid(expression: &str) -> bool {
+/// Returns whether `expression` is a valid cron expression, without a time zone.
+pub(super) fn is_valid(expression: &str) -> bool {
     parse(expression, FixedTimeRule::All).is_some()
 }
 

@@ -39,10 +39,12 @@ pub(crate) const NOT_IDENTIFYING: [&str; 10] = [
 ];
 
 /// Adds the fingerprint and the previous name (`was`) of `entry` to `all`. Rejects the entry if
-/// another entry claims the same previous name.
+/// another entry claims the same previous name. `target_key` is the key that holds the target of a
+/// check.
 pub(super) fn add(
     name: &Name,
     entry: &Table<'_>,
+    target_key: Option<&str>,
     all: &mut BTreeMap<Name, Definition>,
 ) -> Result<(), ConfigError> {
     let was = NAME.read(entry, WAS.name)?.filter(|was| was != name);
@@ -54,11 +56,14 @@ pub(super) fn add(
         return Err(problem.hint("only one entry can continue another: remove one `was`"));
     }
 
-    let mut text = String::new();
-    let identifying =
-        entry.entries().iter().filter(|(key, _)| !NOT_IDENTIFYING.contains(&key.as_str()));
-    write_entries(identifying, &mut text);
-    all.insert(name.clone(), Definition { fingerprint: fingerprint(&text), was });
+    let hash_of = |is_included: &dyn Fn(&str) -> bool| {
+        let mut text = String::new();
+        write_entries(entry.entries().iter().filter(|(key, _)| is_included(key)), &mut text);
+        fingerprint(&text)
+    };
+    let fingerprint = hash_of(&|key| !NOT_IDENTIFYING.contains(&key));
+    let target = target_key.map_or(0, |target_key| hash_of(&|key| key == target_key));
+    all.insert(name.clone(), Definition { fingerprint, target, was });
     Ok(())
 }
 

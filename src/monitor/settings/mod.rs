@@ -5,9 +5,11 @@
 
 pub mod checks;
 pub(crate) mod definition;
+pub(crate) mod place;
 pub mod modules;
 mod beats;
 pub mod cron;
+pub mod local_zone;
 pub mod silences;
 pub(crate) mod window_time;
 mod window_spelling;
@@ -101,7 +103,8 @@ const SECTIONS: &[Key] = &[
     checks::NOTIFY.without("`[]`").key(
         "notify",
         "The default contacts, which get the alerts about nodes and about every check that names \
-         no contacts. `quorate contact add` with `--default` adds a contact here.",
+         no contacts. `quorate contact add` adds a contact here if there is none, or with \
+         `--default`.",
     ),
     checks::DEFAULT_WARNING,
     uplink::KEY,

@@ -40,6 +40,7 @@ pub fn check(
     let mut check = Check::clone(check);
     let probe = check.probe.as_mut().filter(|probe| is_on_network(&probe.target));
     let probe = probe.ok_or("only a check of a network target can be a module")?;
+    probe.allow_other_hosts();
 
     if let Some(target) = target {
         redirect(probe, target)?;
@@ -76,6 +77,7 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
             basic: None,
             bearer: None,
             redirects: REDIRECTS_MAX,
+            stays_on_host: false,
         })),
         "tcp_connect" => ProbeTarget::Tcp(tcp(false)?),
         "tls_connect" => ProbeTarget::Tls(tcp(true)?),
@@ -174,8 +176,16 @@ fn host_header(probe: &Probe) -> Option<&Secret> {
 fn has_secret(probe: &Probe) -> bool {
     let sends_secret = match &probe.target {
         ProbeTarget::Http(http) => {
-            let HttpProbe { headers, body, basic, bearer, url: _, method: _, redirects: _ } =
-                &**http;
+            let HttpProbe {
+                headers,
+                body,
+                basic,
+                bearer,
+                url: _,
+                method: _,
+                redirects: _,
+                stays_on_host: _,
+            } = &**http;
             !headers.is_empty() || body.is_some() || basic.is_some() || bearer.is_some()
         }
         ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => {

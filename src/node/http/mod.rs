@@ -53,7 +53,7 @@ use quorate_wire::prometheus;
 
 use crate::control::Control;
 use crate::core::driver::Driver;
-use crate::extension::HttpRoutes;
+use crate::extension::{HttpClient, HttpRoutes};
 use crate::http::cache::ResponseCache;
 use crate::http::event_loop::{EventLoop, Handler, Service};
 use crate::http::host_header::HostAllowlist;
@@ -148,10 +148,10 @@ impl HttpRouter {
     }
 
     /// Returns the data page or the extension's page at the request's path, or a 404 response.
-    pub fn page_or_404(&self, request: &HttpRequest<'_>, source: IpAddr) -> HttpResponse {
+    pub fn page_or_404(&self, request: &HttpRequest<'_>, client: HttpClient) -> HttpResponse {
         let answer = match PAGES.iter().find(|(path, _)| *path == request.path) {
             Some((_, page)) => self.page(*page),
-            None => self.extension_page(request, source).unwrap_or_else(not_found),
+            None => self.extension_page(request, client).unwrap_or_else(not_found),
         };
 
         // Add the headers about this node last, because the node's state may have changed while the
@@ -162,10 +162,14 @@ impl HttpRouter {
     }
 
     /// Returns the page that an extension serves at the request's path, if any.
-    fn extension_page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
+    fn extension_page(
+        &self,
+        request: &HttpRequest<'_>,
+        client: HttpClient,
+    ) -> Option<HttpResponse> {
         // Ask the most recently started extension first. It builds on the earlier ones, and may
         // serve a web page that presents their data.
-        self.extensions.iter().rev().find_map(|routes| routes.page(request, source))
+        self.extensions.iter().rev().find_map(|routes| routes.page(request, client))
     }
 
     /// Answers a probe with status 200 for yes, or 503 for no.
@@ -317,7 +321,8 @@ impl Handler for HttpRouter {
             return routes.exposed(request, source, body);
         }
 
-        self.answer_at_once(request, source).unwrap_or_else(|| self.page_or_404(request, source))
+        let client = HttpClient::anonymous(request, source);
+        self.answer_at_once(request, source).unwrap_or_else(|| self.page_or_404(request, client))
     }
 }
 

@@ -17,6 +17,10 @@ use crate::settings::probes::HttpProbe;
 use crate::settings::secret::{Login, Secret};
 use crate::settings::url::Url;
 
+/// The start of the warning that the final response has come from another host. The final address
+/// follows it.
+pub const OTHER_HOST: &str = "it redirects to another host: ";
+
 /// The name of the metric that records the duration of each phase of the probe.
 const PHASES: &str = "probe_http_duration_seconds";
 /// The number of transcript lines that describe the first request and its response, before any
@@ -57,6 +61,8 @@ pub(super) fn probe(
         let now_s = client.context.now().0 / 1000;
         let method = chain.method;
         let url = &chain.url;
+        // A response may repeat a key from the path of any request in the chain.
+        masks::keys_in_path(&url.path).into_iter().for_each(|key| evidence.hide(&url.path[key]));
         let headers = &chain.headers(now_s);
         let request = HttpRequest { method, url, headers, body: chain.body };
 
@@ -116,6 +122,11 @@ fn evaluate_final(
             "the server sent only a part of the body (status 206)",
             "have it send all, or ask for a part with the header `Range`",
         ));
+    }
+
+    if settings.stays_on_host && chain.has_left_host() {
+        let address = evidence.quote(chain.url.without_query().as_bytes());
+        evidence.warn(format!("{OTHER_HOST}{address}"));
     }
 
     let response = std::mem::take(&mut exchange.response);

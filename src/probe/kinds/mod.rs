@@ -33,6 +33,7 @@ use super::client::Client;
 use crate::settings::probes::{Probe, ProbeTarget};
 
 pub use super::client::ProbeContext;
+pub use http::OTHER_HOST;
 
 /// Probes the target once, for at most `timeout`.
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
@@ -54,6 +55,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     let is_own_address = outcome.is_up() && own_address::is_responder_local(&evidence);
+    let is_nearby =
+        has_responded && (is_own_address || own_address::is_responder_nearby(&evidence));
     let has_answer = has_responded && outcome == ProbeOutcome::Down;
     let is_resolved = (evidence.is_resolved || cannot_connect) && outcome == ProbeOutcome::Down;
     // A failing check is normally probed more often. There are two exceptions, which keep their
@@ -70,6 +73,7 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         certificate_expiry,
         has_answer,
         is_own_address,
+        is_nearby,
         cannot_connect,
         is_resolved,
         keeps_interval,

@@ -1,8 +1,10 @@
 //! Detects whether a probe was answered by the probing machine itself. The success of such a probe
-//! does not prove that clients on other machines can reach the target (M31).
+//! does not prove that clients on other machines can reach the target (M31). An answer from the local
+//! network does not prove that the internet can be reached (M35).
 
 use std::net::{IpAddr, UdpSocket};
 
+use quorate_settings::address::is_private;
 use quorate_system::interfaces::Interfaces;
 
 use super::evidence::Evidence;
@@ -17,6 +19,13 @@ pub(super) fn is_responder_local(evidence: &Evidence<'_>) -> bool {
     }
 
     servers.iter().all(|server| is_own(server.ip()))
+}
+
+/// Returns whether the target answered at a private address. The address of a proxy says nothing
+/// about the target.
+pub(super) fn is_responder_nearby(evidence: &Evidence<'_>) -> bool {
+    let Evidence { probe, servers, .. } = evidence;
+    probe.transport.proxy.is_none() && servers.iter().any(|server| is_private(&server.ip()))
 }
 
 /// Returns whether `ip` is assigned to an interface of this machine. Returns false for a loopback

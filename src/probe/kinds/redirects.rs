@@ -122,6 +122,13 @@ impl<'a> RedirectChain<'a> {
         Ok(())
     }
 
+    /// Returns whether the current request goes to a host other than the check's own, which is the
+    /// host in its URL, in `Host` or in `sni`. A leading `www.` and a trailing dot are ignored.
+    pub(super) fn has_left_host(&self) -> bool {
+        let own = [&self.first.host, &self.site.host].into_iter().chain(&self.first_transport.sni);
+        own.map(|host| bare_host(host)).all(|host| host != bare_host(&self.url.host))
+    }
+
     /// Removes the headers and TLS settings that must not be carried over to the origin of `next`.
     /// Fails if the body would be sent to another host, or would lose the protection of TLS.
     fn leave_origin_for(&mut self, next: &Url) -> Result<(), ClientError> {
@@ -175,6 +182,11 @@ impl<'a> RedirectChain<'a> {
         let host = if self.url.host == self.first.host { &self.site.host } else { &self.url.host };
         Url { host: host.clone(), ..self.url.clone() }
     }
+}
+
+fn bare_host(host: &str) -> String {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    host.strip_prefix("www.").unwrap_or(&host).to_owned()
 }
 
 /// Sets the header `name`, replacing all earlier headers of that name.

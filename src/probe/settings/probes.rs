@@ -17,7 +17,7 @@ use quorate_settings::keys::{
 };
 use quorate_settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
 use quorate_settings::reader::{Field, Table};
-use quorate_settings::spelling::targets::RECORD_TYPES;
+use quorate_settings::spelling::targets::{RECORD_TYPES, has_scheme};
 
 use super::expect::{self, Expectation};
 use super::headers::{HEADERS, is_token};
@@ -30,6 +30,10 @@ use super::url::Url;
 pub const REDIRECTS_MAX: u64 = 20;
 /// The maximum number of redirects that releases before 0.9 accept.
 const REDIRECTS_MAX_BEFORE_0_9: u64 = 10;
+
+/// The hint for the URL of a check that has not been given a default scheme.
+const NEEDS_SCHEME: &str = "write one like \"https://shop.example.net/health\"; a check with a \
+                            secret needs its scheme, because http:// sends the secret unencrypted";
 
 /// One row of the table of probe kinds.
 struct ProbeKind {
@@ -235,8 +239,13 @@ keys! {
         body: Option<Secret> = PAYLOAD,
         /// How many redirects are followed.
         #[label = "Redirects to follow"]
+        #[help = "Default: up to 20. Without this number and without a condition, an answer from \
+                  another host is a warning."]
         redirects: Option<u64> =
-            whole(0, REDIRECTS_MAX).without("`20`; none if a redirect is expected"),
+            whole(0, REDIRECTS_MAX).without(
+                "up to 20, or none if a redirect is expected; without `expect`, an answer from \
+                 another host is a warning",
+            ),
         /// The token for bearer authentication.
         #[label = "Bearer token"]
         bearer: Option<Secret> = SECRET,
@@ -399,6 +408,9 @@ pub struct HttpProbe {
     pub bearer: Option<Secret>,
     /// The maximum number of redirects to follow.
     pub redirects: u64,
+    /// Whether a final response from another host is a warning. That is so for a check without
+    /// `expect`, `redirects` and `invert`, which would take any login page for the site.
+    pub stays_on_host: bool,
 }
 
 /// The connection of a `tcp` or `tls` check.
@@ -441,6 +453,15 @@ pub struct DnsProbe {
     pub expects_nxdomain: bool,
     /// The name server to query. If `None`, the check's usual resolvers are queried.
     pub server: Option<HostPort>,
+}
+
+impl Probe {
+    /// Lets the final response of an `http` probe come from any host.
+    pub fn allow_other_hosts(&mut self) {
+        if let ProbeTarget::Http(http) = &mut self.target {
+            http.stays_on_host = false;
+        }
+    }
 }
 
 impl ProbeTarget {
@@ -547,9 +568,16 @@ fn http(
         field.requires(Release::V0_9);
     }
 
+    let stays_on_host = redirects.is_none()
+        && table.field(&expect::KEY).is_none()
+        && !Inversion::read(table)?.invert;
+
     // A check that expects a redirect must not follow it.
     let redirects = redirects.unwrap_or(if expect.is_redirect() { 0 } else { REDIRECTS_MAX });
-    let url = Url::read(field)?;
+    let url = Url::read(field).map_err(|problem| match field.as_text() {
+        Some(text) if !has_scheme(text) => problem.hint(NEEDS_SCHEME),
+        Some(_) | None => problem,
+    })?;
 
     Ok(ProbeTarget::Http(Box::new(HttpProbe {
         url,
@@ -559,6 +587,7 @@ fn http(
         basic,
         bearer,
         redirects,
+        stays_on_host,
     })))
 }
 

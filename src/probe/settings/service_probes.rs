@@ -36,7 +36,10 @@ pub(crate) const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
 /// have `invert`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new kind needs no arm")]
 pub fn read(table: &Table<'_>) -> Result<ServiceTest, ConfigError> {
-    let probe = probes::read(table)?;
+    // A warning fails a health check, and a redirect to a login is no reason for a failover.
+    let mut probe = probes::read(table)?;
+    probe.allow_other_hosts();
+
     Ok(match probe.target {
         ProbeTarget::Command(command) => command.into(),
         ProbeTarget::Process(process) if !probe.is_inverted => ServiceTest::Process(process),

@@ -98,7 +98,7 @@ impl Url {
     }
 
     /// Returns the URL in a form that is safe to show in messages. The query is omitted, because it
-    /// may contain a token.
+    /// may contain a token, and so is each segment of the path that looks like a key.
     ///
     /// Text that may be a misparsed password is omitted too. For example, `http://admin:12/34@db/`
     /// is parsed as the host `admin`, the port 12 and the path `/34@db/`, although `12/34` is meant
@@ -106,8 +106,8 @@ impl Url {
     pub fn without_query(&self) -> String {
         let url = self.origin() + self.path_only();
         match masks::misread_login_end(&url) {
-            Some(at) => format!("{}://…{}", self.scheme(), &url[at..]),
-            None => url,
+            Some(at) => format!("{}://…{}", self.scheme(), masks::without_keys(&url[at..])),
+            None => self.origin() + &masks::without_keys(self.path_only()),
         }
     }
 

@@ -8,6 +8,11 @@ use std::time::Duration;
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_probe::client::Client;
 use quorate_probe::client::stream::Stream;
+use quorate_probe::settings::probes::Probe;
+use quorate_probe::settings::service_probes;
+use quorate_probe::{OTHER_HOST, kinds};
+use quorate_settings::reader;
+use quorate_settings::service_probe::ServiceTest;
 use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 
@@ -183,5 +188,69 @@ fn a_refused_request_keeps_the_probe_interval_and_loopback_is_not_an_own_address
         let result = probe(&format!("http: http://{at}")).0;
         assert_eq!(result.keeps_interval, [401, 403, 429].contains(&status));
         assert!(!result.is_own_address && !result.cannot_connect);
+    }
+}
+
+/// Starts a server that redirects one request to `location`, and returns its port.
+fn redirecting(location: &str) -> u16 {
+    answering(format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n")).port()
+}
+
+/// Starts a server that answers one request with status 200, and returns its port.
+fn working() -> u16 {
+    answering("HTTP/1.1 200 OK\r\n\r\nwelcome").port()
+}
+
+/// Returns the keys of a check of 127.0.0.1, whose server redirects to a working page on `host`.
+fn redirected_to(host: &str) -> String {
+    let page = format!("http://{host}:{}/login?state=abc", working());
+    format!("http: http://127.0.0.1:{}", redirecting(&page))
+}
+
+#[test]
+fn an_answer_from_another_host_is_a_warning_unless_the_check_says_what_it_expects() {
+    let warned = probe(&redirected_to("localhost")).is(ProbeOutcome::Warning, "http://localhost:");
+    assert!(warned.0.reason.starts_with(OTHER_HOST) && warned.0.reason.ends_with("/login"));
+
+    for keys in ["expect: welcome", "redirects: 5"] {
+        probe(&format!("{}, {keys}", redirected_to("localhost"))).up("status 200");
+    }
+    probe(&format!("{}, invert: true", redirected_to("localhost"))).down("");
+}
+
+#[test]
+fn another_port_the_name_of_the_site_and_a_return_to_the_first_host_are_the_same_host() {
+    probe(&redirected_to("127.0.0.1")).up("status 200");
+    for keys in
+        ["headers: {Host: www.localhost}", "sni: www.localhost", "headers: {Host: localhost.}"]
+    {
+        probe(&format!("{}, {keys}", redirected_to("localhost"))).up("status 200");
+    }
+
+    let login = redirecting(&format!("http://127.0.0.1:{}/", working()));
+    let first = redirecting(&format!("http://localhost:{login}/"));
+    probe(&format!("http: http://127.0.0.1:{first}")).up("status 200");
+}
+
+#[test]
+fn the_health_probe_of_a_service_accepts_an_answer_from_another_host() {
+    let text = format!("{{{}}}", redirected_to("localhost"));
+    let test = reader::read_mapping(&text, &service_probes::PROBE, service_probes::read).unwrap();
+    let ServiceTest::Extended(probe) = test else { panic!("an http probe is an extended one") };
+    let probe: &Probe = (&*probe as &dyn std::any::Any).downcast_ref().unwrap();
+
+    assert_eq!(kinds::run(probe, PATIENCE, &node("")).outcome, ProbeOutcome::Up);
+}
+
+#[test]
+fn a_key_in_the_path_is_hidden_in_the_transcript_after_a_redirect_and_in_an_echo() {
+    let [own, next] = ["9aa3d95b3bc440fa88ea12eaa4456161", "fqOOd6-F4MMNuCEnzTU01w"];
+    let echo = answering(format!("HTTP/1.1 404 No\r\n\r\nneither {own} nor {next} exists"));
+    let first = redirecting(&format!("http://{echo}/ping/{next}"));
+
+    let detail = probe(&format!("http: http://127.0.0.1:{first}/v3/{own}/up")).down("404").0.detail;
+
+    for shown in ["/v3/…/up\n", "/ping/…\n", "neither <secret> nor <secret> exists"] {
+        assert!(detail.contains(shown), "{detail}");
     }
 }

@@ -26,6 +26,7 @@
 //! | `normalize_value` | `http: shop.lan` | `http: http://shop.lan` |
 //! | `merge_port` again | a target that was not valid before | as above |
 //! | `extract_login` | `user: ann:secret` | `user: ann`, `password: secret` |
+//! | `withdraw_plain_http` | `http: shop.lan`, `bearer: secret` | the URL stays without a scheme |
 //! | `address_record` | `dns: nas`, `expect: 10.0.0.1` | the address moves to `dns.expect` |
 //!
 //! Normalization never fails, and never overwrites a value that is already set. Anything ambiguous
@@ -38,6 +39,7 @@ mod schedules;
 
 use std::net::IpAddr;
 
+use super::destination::sends_secret;
 use super::extension;
 use super::keys::{Key, Mapping, Spelling, ValueType};
 use super::service_probe::SMALL_PROBE;
@@ -235,6 +237,7 @@ fn normalize_entries(mapping: &Mapping, entries: &mut Entries) {
     //   (`https` for 443).
     // - Afterwards, because some addresses cannot be parsed until they are normalized.
     merge_port(entries);
+    let typed_url = index(entries, "http").map(|at| value_at(entries, at).clone());
     for (name, node) in entries.iter_mut() {
         if let Some(key) = mapping.get(name) {
             normalize_value(mapping.place, key, node);
@@ -243,6 +246,9 @@ fn normalize_entries(mapping: &Mapping, entries: &mut Entries) {
     merge_port(entries);
 
     extract_login(mapping, entries);
+    if let Some(typed_url) = typed_url {
+        withdraw_plain_http(mapping, entries, typed_url);
+    }
     address_record(mapping, entries);
 }
 
@@ -578,6 +584,26 @@ fn extract_login(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
         password
     };
     entries.push(("password".into(), YamlNode::Text(password)));
+    Some(())
+}
+
+/// Puts `typed_url` back if it has been given the scheme `http`, and the check would then send a
+/// secret unencrypted. The parser asks for the scheme instead.
+///
+/// The probe of a service keeps the default, because its file is normalized whenever it is read.
+fn withdraw_plain_http(
+    mapping: &Mapping,
+    entries: &mut Entries,
+    typed_url: YamlNode,
+) -> Option<()> {
+    let at = index(entries, "http")?;
+    let is_plain = |url: &YamlNode| scalar(url).starts_with("http://");
+    let is_guessed = is_plain(value_at(entries, at)) && !targets::has_scheme(&scalar(&typed_url));
+    if !is_guessed || mapping.place == SMALL_PROBE.place || !sends_secret(mapping, entries) {
+        return None;
+    }
+
+    set_value_at(entries, at, typed_url);
     Some(())
 }
 

@@ -62,6 +62,7 @@ const SCHEMES: [Scheme; 15] = [
 /// Adds a scheme to a URL that has none.
 ///
 /// - The URL of a check gets `https` if its port is 443 or 8443, and otherwise `http`, as in curl.
+///   `withdraw_plain_http` takes `http` back if the check has a secret.
 /// - The URL of a proxy gets `http`.
 /// - Any other URL gets `https` if it has a domain name and no port, and is otherwise left
 ///   unchanged. It never gets `http`, because it may carry secrets.
@@ -87,6 +88,12 @@ pub(super) fn url(key: &str, text: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("{scheme}://{bare}"))
+}
+
+/// Returns whether the URL `text` begins with a scheme.
+pub fn has_scheme(text: &str) -> bool {
+    let (scheme, _, _) = parts(unwrapped(text));
+    !scheme.is_empty()
 }
 
 /// Converts a URL, or netcat-style `HOST PORT`, to `HOST:PORT`.

@@ -31,7 +31,7 @@ pub fn name_of(entry: &YamlNode) -> &str {
 ///
 /// If `wanted` has no name, entries are compared by content instead. The `title` of a maintenance
 /// window is ignored, because it is only a description.
-pub(super) fn position(tree: &YamlNode, list: &str, wanted: &YamlNode) -> Option<usize> {
+pub fn position(tree: &YamlNode, list: &str, wanted: &YamlNode) -> Option<usize> {
     let without_title = |entry: &YamlNode| {
         let mut entry = ordered(entry.clone());
         if let YamlNode::Table(keys) = &mut entry {

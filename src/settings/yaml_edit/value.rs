@@ -110,7 +110,7 @@ impl YamlValue {
     }
 
     /// Returns the tree that parsing the formatted value would produce.
-    pub(crate) fn tree(&self) -> YamlNode {
+    pub fn tree(&self) -> YamlNode {
         match self {
             Self::Word(text) | Self::Text(text) => YamlNode::Text(text.clone()),
             Self::Whole(number) => YamlNode::Whole(*number),

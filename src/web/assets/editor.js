@@ -15,6 +15,8 @@ import { checkPath, navigate, route } from './store.js';
 const NOUNS = { checks: 'check', contacts: 'contact' };
 /** Most names in the question before a removal. */
 const NAMES_MAX = 30;
+/** How the warning about a redirect begins, as in the probe's http.rs. */
+const OTHER_HOST = 'it redirects to another host';
 
 /** The value at a path of the API, in which an entry of a list is its name or its index. */
 export const valueAt = (tree, path) => path.reduce((value, step) =>
@@ -125,9 +127,19 @@ function openCheckForm(draft, written, title, note) {
     public: listOf(tree.pages).length > 0 && visibilityField,
     token: tokenOf(draft, old && 'beat' in pairs),
   };
+  const isEntered = key => key in draft.field.read() && !isSame(draft.field.read()[key], written[key]);
+  const refuseOtherHost = async () => {
+    if (!isEntered('http') || ['expect', 'redirects'].some(key => key in draft.field.read())) return;
+    const { probes } = await draft.send('/probe', changes(), { check: draft.name() });
+    const moved = probes.find(({ reason }) => reason.startsWith(OTHER_HOST));
+    const hint = 'that may be a login or a parking page: enter a text that the right page must contain, or the number of redirects to follow';
+    if (moved) throw new Refusal(422, { reason: moved.reason, hint, path: [...draft.path, 'http'] });
+  };
   const Save = async () => {
     draft.refuseDuplicate();
-    const report = await draft.send('/edit', changes());
+    await refuseOtherHost();
+    const zone = isEntered('beat') ? Intl.DateTimeFormat().resolvedOptions().timeZone : undefined;
+    const report = await draft.send('/edit', changes(), { check: draft.name(), zone });
     if (draft.name() !== old) navigate(checkPath(draft.name()));
     rememberBeat(draft.field.read(), tree);
     const hasNewUrl = old && draft.name() !== old && 'beat' in pairs;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use quorate_monitor::daemon::Monitor;
 use quorate_monitor::daemon::http::unavailable;
-use quorate_node::extension::HttpRoutes;
+use quorate_node::extension::{HttpClient, HttpRoutes};
 use quorate_node::http::cache::ResponseCache;
 use quorate_settings::percent_encoding::percent_decoded;
 use quorate_supervisor::child_limits;
@@ -102,7 +102,7 @@ impl HttpRoutes for PublicSite {
         self.answer(path_within(request).expect("the request is exposed"), request.query)
     }
 
-    fn page(&self, request: &HttpRequest<'_>, _: IpAddr) -> Option<HttpResponse> {
+    fn page(&self, request: &HttpRequest<'_>, _: HttpClient) -> Option<HttpResponse> {
         static_files::read_only_file(request)
     }
 }

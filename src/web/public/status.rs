@@ -230,10 +230,10 @@ fn is_over(incident: &Incident) -> bool {
 
 impl PublicIncident {
     /// Converts `incident` to its public form. Returns `None` unless it is an unplanned problem of
-    /// one of `checks`.
+    /// one of `checks`. A partial warning is left out, because the fault may lie with a node (M34).
     fn of(incident: &Incident, checks: &BTreeSet<Name>) -> Option<Self> {
         let Subject::Check(check, _) = &incident.subject else { return None };
-        if !checks.contains(check) {
+        if !checks.contains(check) || incident.is_partial {
             return None;
         }
 

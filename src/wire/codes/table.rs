@@ -799,7 +799,7 @@ codes! {
             "See quorate incidents.";
         TargetsImpaired = "targets-impaired":
             "Checks are down for some of the nodes that have a vote, or have a warning.",
-            "See quorate check list. With `alert_partly`, one node's failure causes an alert.";
+            "See quorate check list.";
         ContactUnreachable = "contact-unreachable":
             "A voter cannot connect to the server of any default contact.",
             "Check that server and the route to it; quorate contact test CONTACT tries a message.";

@@ -3,6 +3,7 @@
 
 mod hostile;
 mod json_schema;
+mod output;
 mod pages;
 mod role_check;
 mod status_page;

@@ -196,7 +196,7 @@ fn a_cluster_restored_from_its_backup_reports_only_the_end_of_an_open_incident()
 }
 
 #[test]
-fn a_node_without_checks_has_no_monitoring_threads_and_no_incident_record() {
+fn a_node_without_checks_and_contacts_has_no_monitoring_threads_and_no_incident_record() {
     let mut cluster = Cluster::of(1);
     cluster.await_settled();
     let node = cluster.node("alpha");
@@ -209,16 +209,16 @@ fn a_node_without_checks_has_no_monitoring_threads_and_no_incident_record() {
     };
     assert!(!has_monitoring_thread());
 
-    let shop = Shop::watched_by(node);
-    shop.set_down(true);
-    await_recorded_delivery(node);
+    let has_record =
+        || fs::read_to_string(node.state().join("state")).unwrap().contains(ATTACHMENT_MARK);
+    let contacts = "contacts: [{name: ops, webhook: \"http://127.0.0.1:9/\"}]\nnotify: [ops]\n";
+    edit(node, |text| format!("{text}{contacts}"));
+    eventually("there is an incident record", || has_record().then_some(()));
     assert!(has_monitoring_thread());
 
-    // Remove the checks and the contacts from cluster.yaml.
-    edit(node, |text| text[..text.find("\nchecks:").unwrap() + 1].to_owned());
+    edit(node, |text| text.replace(contacts, ""));
     eventually("the threads exit and the incident record is deleted", || {
-        let state = fs::read_to_string(node.state().join("state")).ok()?;
-        (!has_monitoring_thread() && !state.contains(ATTACHMENT_MARK)).then_some(())
+        (!has_monitoring_thread() && !has_record()).then_some(())
     });
 }
 

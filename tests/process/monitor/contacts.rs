@@ -6,6 +6,7 @@ mod dependence;
 mod failures;
 mod glance;
 mod import;
+mod import_defaults;
 mod import_equivalence;
 mod import_kuma;
 mod import_lists;

@@ -2,10 +2,11 @@
 
 pub(crate) mod alerting;
 pub(crate) mod backup;
-mod contacts;
+pub(crate) mod contacts;
 pub(crate) mod failed_tries;
 pub(crate) mod job_output;
 pub(crate) mod jobs;
 pub(crate) mod pasted_names;
-mod probe_now;
+pub(crate) mod probe_now;
+pub(crate) mod shortest_commands;
 pub(crate) mod time_zones;

@@ -130,18 +130,3 @@ fn only_a_test_of_the_saved_settings_with_a_different_result_causes_another_prob
     let requests = wiki.server.all();
     assert_eq!(Vec::from_iter(requests.iter().map(|it| it.line())), ["GET /", "GET /new"]);
 }
-
-#[test]
-fn adding_a_check_of_the_port_of_mysql_names_the_settings_that_prevent_a_lockout() {
-    let cluster = Cluster::of(1);
-    cluster.await_settled();
-
-    for (name, port, is_warned) in [("db", 3306, true), ("other", 13306, false)] {
-        let target = format!("tcp=127.0.0.1:{port}");
-        let added = cluster.nodes[0].ask(&["check", "add", name, &target, "paused=true"]);
-        assert_eq!(added.code, 0, "{}", added.stderr);
-        for setting in ["max_connect_errors", "skip_name_resolve"] {
-            assert_eq!(added.stderr.contains(setting), is_warned, "{}", added.stderr);
-        }
-    }
-}

@@ -52,7 +52,12 @@ pub(super) fn open_incident<'a>(
     now: WallTime,
 ) -> &'a mut Incident {
     let SubjectVotes { subject, check, is_warning, ballot } = votes;
-    let reason = incident_reason(&record.states[subject], check, ballot);
+    let state = &record.states[subject];
+    let is_partial = is_warning && state.warning.is_partial;
+    let mut reason = incident_reason(state, check, ballot);
+    if is_partial {
+        reason = format!("down for some nodes: {reason}").into();
+    }
 
     let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
     let first_failure = first_failure(record, votes);
@@ -61,6 +66,7 @@ pub(super) fn open_incident<'a>(
     incident.first_failure = first_failure;
     incident.is_behind_uplink = is_behind_uplink;
     incident.classify(check, is_warning);
+    incident.is_partial = is_partial;
     incident.is_planned = is_planned && keeps(MonitorRule::PlannedIncident);
     incident.opening = ballot.tally.counts();
     incident.seen_by = ballot.reports.iter().map(|report| report.node.clone()).collect();
@@ -193,8 +199,11 @@ pub(super) fn continue_incident(
     if is_warning_during_outage && keeps(MonitorRule::WarningWaitsForOutage) {
         return;
     }
-    if is_warning && has_problem && keeps(MonitorRule::NewCause) {
-        spreading::update_warning(incident, ballot, now);
+    if is_warning && has_problem && !state.warning.is_partial {
+        incident.is_partial = false;
+        if keeps(MonitorRule::NewCause) {
+            spreading::update_warning(incident, ballot, now);
+        }
     }
 
     // A flapping incident has a time of recovery only while its subject is not failing.

@@ -75,6 +75,7 @@ fn coverage(config: &MonitorConfig, subject: &Subject) -> Coverage {
         | Subject::Service(_)
         | Subject::Job(_)
         | Subject::Failover
+        | Subject::Uplink
         | Subject::Quorum(_) => Coverage::Watched,
     }
 }

@@ -89,7 +89,8 @@ fn redefine(
 ) {
     move_entry(definitions, old, new);
     if how == Rename::Stated {
-        definitions.insert(new.clone(), Definition { fingerprint, was: Some(old.clone()) });
+        let target = definitions[new].target;
+        definitions.insert(new.clone(), Definition { fingerprint, target, was: Some(old.clone()) });
     }
 }
 

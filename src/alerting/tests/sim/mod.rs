@@ -11,6 +11,7 @@
 //! To run many seeds, use `tests/tools/sim/sweep 1..200001 --monitor`. To select seeds, set
 //! `MONITOR_SEEDS=7..8` for `cargo test every_seed`.
 
+mod defaults;
 pub(crate) mod edits;
 mod faults;
 mod guarantee;
@@ -247,6 +248,37 @@ fn random_faults_detect_each_disabled_rule_about_probe_evidence() {
             assert!(pages::SITUATIONS.iter().all(|it| it.count(seed..seed + 1).errors() == 0));
         }
     };
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M16, M33, M34, M35
+#[test]
+fn every_seed_tells_each_outage_and_nothing_else_with_the_default_settings() {
+    sweep(
+        defaults::run_seed,
+        ["own machines", "bad routes", "lost lines", "other outages", "removals"],
+    );
+}
+
+#[test]
+fn random_faults_detect_each_disabled_rule_about_the_default_settings() {
+    let rules = [
+        MonitorRule::OwnMachine,
+        MonitorRule::BootingMachine,
+        MonitorRule::LastingPartly,
+        MonitorRule::PartlyTogether,
+        MonitorRule::PartlyNeedsSuccess,
+        MonitorRule::InferredUplink,
+        MonitorRule::SeveralSites,
+        MonitorRule::SiteRefutes,
+        MonitorRule::ContactRefutes,
+        MonitorRule::NearbySite,
+        MonitorRule::HistoryReturns,
+        MonitorRule::HistoryNeedsTarget,
+    ];
+
+    let sweep = || SEEDS.for_each(|seed| _ = defaults::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
 }

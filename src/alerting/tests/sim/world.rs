@@ -13,6 +13,7 @@ use std::time::Duration;
 use super::replica::Replica;
 pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
 use crate::checks::uncounted::reprobe_uncounted;
+use crate::checks::uplink::recovered_at;
 use crate::clock::ClusterClock;
 use crate::command::{CommandRefusal, MonitorCommand};
 use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
@@ -54,6 +55,8 @@ pub(crate) struct Machine {
     pub(crate) cannot_probe: bool,
     /// How far the machine's wall clock is ahead of the true time, in milliseconds.
     pub(crate) clock_ahead: i64,
+    /// The second in which the machine booted, unless that was long before the simulation began.
+    pub(crate) booted: Option<u64>,
     /// Whether the node knows the master but receives none of its commits.
     pub(crate) is_lagging: bool,
     pub(crate) replica: Replica,
@@ -89,6 +92,8 @@ pub(crate) struct Target {
     /// Whether the nodes can reach the target even while the uplink or the target's dependencies
     /// are down.
     pub(crate) is_in_lan: bool,
+    /// Whether the target answers at a private address.
+    pub(crate) is_nearby: bool,
     /// The node on which the target runs, if any.
     pub(crate) host: Option<usize>,
     /// The nodes that cannot reach the target even while it is up.
@@ -208,7 +213,8 @@ pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorCon
         ..CheckPolicy::new((0..nodes).map(node_name).collect())
     };
     let contact = ContactPolicy { combine: None, ..ContactPolicy::default() };
-    let definition = |index| Definition { fingerprint: index as u32, was: None };
+    let definition =
+        |index| Definition { fingerprint: index as u32, target: index as u32, was: None };
 
     let mut config = MonitorConfig {
         checks: (0..checks).map(|index| (check_name(index), check.clone())).collect(),
@@ -258,7 +264,11 @@ impl World {
         let wall = WallTime(
             true_time(self.second).0.saturating_add_signed(self.machines[node].time_ahead),
         );
-        Now { wall, local: LocalTime(ms + 1_000_000 * (node as u64 + 1)) }
+        let local = match self.machines[node].booted {
+            Some(second) => ms - second * 1000,
+            None => ms + 1_000_000 * (node as u64 + 1),
+        };
+        Now { wall, local: LocalTime(local) }
     }
 
     /// Returns the time of `node` according to its own wall clock, which may be wrong.
@@ -470,6 +480,20 @@ impl World {
         reprobe_uncounted(probed, &machine.name, &self.committed, &machine.reports, now);
     }
 
+    /// Makes every node repeat its failed probes if the uplink has recovered in `next`, the record
+    /// that is about to be committed.
+    fn reprobe_after_uplink(&mut self, next: &Record) {
+        if recovered_at(next, &self.config) <= recovered_at(&self.committed, &self.config) {
+            return;
+        }
+        for node in 0..self.machines.len() {
+            let now = self.now(node).local;
+            for schedule in self.machines[node].schedules.iter_mut().flatten() {
+                schedule.probe_early_unless(ProbeOutcome::Up, now);
+            }
+        }
+    }
+
     /// Makes every node probe a check early if planned work on it (a maintenance window or a
     /// silence) has just ended and its incident is still open.
     ///
@@ -544,6 +568,7 @@ impl World {
                 }
                 (false, false) => ProbeResult {
                     is_own_address: target.host == Some(node),
+                    is_nearby: target.is_nearby,
                     ..ProbeResult::new(ProbeOutcome::Up, "")
                 },
             };
@@ -605,6 +630,7 @@ impl World {
             Some(_) if self.are_commits_refused => coordinator.proposal_failed(),
             Some(record) => {
                 self.reprobe_after_planned_work(&record);
+                self.reprobe_after_uplink(&record);
                 self.committed = record;
                 coordinator.proposal_committed();
             }

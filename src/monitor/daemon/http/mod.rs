@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::extension::HttpRoutes;
+use quorate_node::extension::{HttpClient, HttpRoutes};
 use quorate_node::http::cache::ResponseCache;
 use quorate_node::http::later;
 use quorate_settings::http::HttpSettings;
@@ -87,7 +87,7 @@ impl HttpRoutes for MonitoringRoutes {
     }
 
     /// Returns the response if the request is for a report or for `/probe`, and otherwise `None`.
-    fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
+    fn page(&self, request: &HttpRequest<'_>, client: HttpClient) -> Option<HttpResponse> {
         // Drop the daemon's raised priority for this thread, so that the election threads take
         // precedence. The thread ends with this request, so the priority need not be raised again.
         child_limits::restore_priority();
@@ -99,7 +99,7 @@ impl HttpRoutes for MonitoringRoutes {
         };
 
         Some(match &*request.path {
-            "/probe" => self.blackbox.answer(&self.monitor, request, source),
+            "/probe" => self.blackbox.answer(&self.monitor, request, client.address),
             "/uptime" => with_view(&|view| uptime::answer(view, history, request, &self.uptime)),
             "/checks" => with_view(&|view| {
                 cached(&self.checks, ONLY_EDITION, &|| {
@@ -112,7 +112,7 @@ impl HttpRoutes for MonitoringRoutes {
             }),
             path => {
                 let name = percent_decoded(path.strip_prefix("/checks/")?);
-                with_view(&|view| check_page(&self.monitor, view, &name))
+                with_view(&|view| check_page(&self.monitor, view, &name, client))
             }
         })
     }
@@ -120,16 +120,26 @@ impl HttpRoutes for MonitoringRoutes {
 
 /// Returns the response for `/checks/NAME`. The former name of a check is accepted too, because
 /// alerts that were sent before a rename link to that name.
-fn check_page(monitor: &Monitor, view: &MonitorView, name: &str) -> HttpResponse {
+fn check_page(
+    monitor: &Monitor,
+    view: &MonitorView,
+    name: &str,
+    client: HttpClient,
+) -> HttpResponse {
     let found = report::check(monitor, view, name).or_else(|| {
         let incidents = view.all_incidents(monitor.history());
         report::check(monitor, view, view.record.renamed(name, &incidents)?)
     });
 
-    match found {
-        Some(report) => HttpResponse::json(200, json::of(&report) + "\n"),
-        None => HttpResponse::line(404, NO_SUCH_CHECK),
+    let Some(mut report) = found else { return HttpResponse::line(404, NO_SUCH_CHECK) };
+
+    if !client.may_read_output {
+        report.log = None;
+        for probe in report.probes.iter_mut().chain(&mut report.last_failure) {
+            probe.detail.clear();
+        }
     }
+    HttpResponse::json(200, json::of(&report) + "\n")
 }
 
 /// Returns a JSON response from `cache`. Calls `make` if the cache has no fresh text for `edition`,

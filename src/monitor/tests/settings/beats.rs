@@ -152,6 +152,7 @@ fn the_default_grace_depends_on_the_interval_and_max_run_defaults_to_the_grace()
     // counted from the scheduled time.
     for (keys, limit_s, run_s, is_run_max_stated) in [
         ("beat: 1 day 2h", 93_900, 3600, false),
+        ("beat: daily", 25 * 3600 + 300, 3600, false),
         ("beat: 1h, grace: 20m", 4800, 1200, false),
         ("beat: '0 2 * * 1-5'", 3600, 3600, false),
         ("beat: '*/10 * * * *', max_run: 3h", 300, 10_800, true),

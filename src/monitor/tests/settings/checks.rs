@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use quorate_alerting::config::CheckMode;
+use quorate_alerting::config::{CheckMode, TargetPlace};
 use quorate_monitor::daemon::windows::Windows;
 use quorate_monitor::settings;
 use quorate_node::documents::voter_support;
@@ -37,6 +37,68 @@ fn every_example_in_the_checks_manual_is_valid() {
 
     // An empty `checks` key does not enable monitoring.
     assert_eq!(settings::parse(&format!("{SHOP}checks:\n")), Ok(None));
+}
+
+/// M33, M35
+#[test]
+fn the_place_of_a_target_follows_from_its_kind_and_its_host() {
+    let policy = |keys: &str| {
+        monitoring(&format!("checks: [{{name: a, {keys}}}]")).config.checks["a"].clone()
+    };
+
+    for keys in [
+        "process: haproxy",
+        "unit: db",
+        "http: 'http://localhost:8080/'",
+        "http: 'http://app.localhost/'",
+        "tcp: '127.0.0.2:80', invert: true",
+        "tcp: '[::1]:80'",
+        "tcp: '0.0.0.0:80'",
+        "dns: {name: example.net, server: 127.0.0.1}",
+    ] {
+        let own = policy(keys);
+        assert_eq!(own.place, TargetPlace::OwnMachine, "{keys}");
+        assert!(own.alerts_if_partly && own.target.is_none(), "{keys}");
+    }
+    for keys in [
+        "http: 'http://localhost/', proxy: 'http://10.0.0.9:3128'",
+        "ping: 192.168.1.1",
+        "ping: nas",
+        "ping: nas.home.arpa",
+        "tcp: '[fd00::1]:22'",
+        "ping: example.net, invert: true",
+        "command: [/bin/true]",
+    ] {
+        let nearby = policy(keys);
+        assert!(nearby.place == TargetPlace::Nearby && !nearby.alerts_if_partly, "{keys}");
+    }
+    assert_eq!(policy("dns: example.net").place, TargetPlace::Lookup);
+
+    let site = policy("http: 'https://www.example.net/'").place;
+    assert!(matches!(site, TargetPlace::Site(_)));
+    assert_eq!(policy("tls: example.net").place, site);
+    assert!(
+        matches!(policy("ping: 192.0.2.1").place, other @ TargetPlace::Site(_) if other != site)
+    );
+
+    // Nodes that share one machine have the same loopback targets, but may see other processes.
+    let checks = "checks: [{name: a, tcp: '127.0.0.1:80'}, {name: b, process: b}]";
+    let shared = settings::parse(&committed(checks).replace("10.0.0.", "127.0.0.")).unwrap();
+    let checks = shared.unwrap().config.checks;
+    assert_eq!([checks["a"].alerts_if_partly, checks["b"].alerts_if_partly], [false, true]);
+}
+
+/// M16
+#[test]
+fn the_target_by_which_a_removed_check_is_recognized_includes_its_hidden_parts() {
+    let target = |keys: &str| {
+        monitoring(&format!("checks: [{{name: a, {keys}}}]")).config.definitions.checks["a"].target
+    };
+    assert_eq!(target("http: 'http://a/?c=1'"), target("http: 'http://a/?c=1', every: 1m"));
+    assert_ne!(target("http: 'http://a/?c=1'"), target("http: 'http://a/?c=2'"));
+    assert_ne!(target("ping: a"), target("tls: a"));
+    assert_eq!(target("beat: 1h, token: first-token"), target("beat: 2h, token: first-token"));
+    assert_ne!(target("beat: 1h, token: first-token"), target("beat: 1h, token: other-token"));
 }
 
 #[test]

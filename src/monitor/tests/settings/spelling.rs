@@ -446,3 +446,39 @@ fn a_time_zone_on_one_end_of_a_window_applies_to_both_ends() {
         assert_eq!(in_one_zone(owned(typed)), owned(meant));
     }
 }
+
+#[test]
+fn a_check_with_a_secret_needs_its_scheme() {
+    for arguments in [
+        "http=a.test bearer=c4n4ry",
+        "http=a.test bearer.file=/etc/quorate/secrets/a",
+        "http=a.test:8080 user=me:c4n4ry",
+        "http=me:c4n4ry@a.test",
+        "http=a.test headers.X-Key=c4n4ry",
+        "http=a.test/?token=c4n4ry",
+        "http=a.test/v3/c4n4ry5b3bc440fa88ea12eaa4456161",
+    ] {
+        let why = after(SHOP, &format!("check add a {arguments}")).unwrap_err();
+        assert!(why.contains("needs its scheme") && !why.contains("c4n4ry"), "{why}");
+    }
+
+    let stored = after(SHOP, "check add a https://a.test bearer=b").unwrap();
+    assert!(after(&stored, "check set a http=a.test/b").unwrap_err().contains("needs its scheme"));
+    let file = stored.replace("https://", "");
+    assert!(cluster::usual_spelling(&file, "").unwrap_err().to_string().contains("its scheme"));
+}
+
+#[test]
+fn a_scheme_is_added_if_no_secret_goes_to_the_target_unencrypted() {
+    for (arguments, url) in [
+        ("http=a.test/health headers.Accept=text/html", "http://a.test/health"),
+        ("http=a.test proxy=http://me:secret@proxy.test:3128", "http://a.test"),
+        ("http=a.test:8443 bearer=b", "https://a.test:8443"),
+        ("http=http://a.test bearer=b", "http://a.test"),
+    ] {
+        let stored = after(SHOP, &format!("check add a {arguments}")).unwrap();
+        assert_eq!(tree(&stored)["checks"][0]["http"], url);
+    }
+
+    service::parse("a", "run: [{unit: a}]\ncheck: {http: 127.0.0.1/up, bearer: b}", "").unwrap();
+}

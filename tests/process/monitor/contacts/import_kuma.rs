@@ -244,14 +244,3 @@ fn the_monitors_alone_do_not_show_that_nobody_was_alerted() {
     let (settings, _) = converted(&format!("[{monitor}, {notification}]"));
     assert_values(&settings["checks"][0], "notify: []");
 }
-
-#[test]
-fn a_check_of_the_port_of_mysql_names_the_settings_that_prevent_a_lockout() {
-    for keys in ["type: port, port: 3306", "type: mysql, databaseConnectionString: 'mysql://a/b'"] {
-        let (_, notes) = check_with_notes(keys);
-        assert_has(&notes, &["max_connect_errors", "skip_name_resolve"]);
-    }
-
-    let (_, notes) = check_with_notes("type: port, port: 13306");
-    assert!(!notes.contains("max_connect_errors"), "{notes}");
-}

@@ -516,3 +516,47 @@ fn a_password_with_a_slash_is_hidden_although_it_looks_like_a_path() {
         assert_eq!(Url::parse(url).unwrap().without_query(), url);
     }
 }
+
+#[test]
+fn a_key_in_a_path_is_masked_and_restored_but_an_ordinary_path_is_shown() {
+    use quorate_probe::settings::url::Url;
+
+    let show = |path: &str| {
+        let url = format!("https://a.test/x/{path}/y");
+        let text = format!("checks: [{{name: a, http: '{url}'}}]");
+        assert_eq!(restored(&masked(&text), &text), text);
+        [masked(&text), Url::parse(&url).unwrap().without_query()]
+    };
+
+    for key in [
+        "bot123456:AAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw",
+        "9aa3d95b3bc440fa88ea12eaa4456161",
+        "00000000-0000-4000-8000-000000000000",
+        "fqOOd6-F4MMNuCEnzTU01w",
+        "kXzPqLmWvRtYbNcJhGfDsAeU",
+    ] {
+        assert!(show(key).iter().all(|it| !it.contains(key) && it.contains("/y")), "{key}");
+    }
+    for path in [
+        "health",
+        "2026-03-a-long-title-of-a-post",
+        "getServiceHealthStatus",
+        "Annual_Report_2026_Final.pdf",
+        "tool-1.3.0-x86_64-linux.tar.gz",
+        "%E6%97%A5%E6%9C%AC%E8%AA%9E%E3%81%AE%E8%A8%98%E4%BA%8B",
+    ] {
+        assert!(show(path).iter().all(|it| it.contains(path)), "{path}");
+    }
+}
+
+#[test]
+fn a_key_in_a_path_does_not_change_the_mask_of_a_token_in_the_query() {
+    let key = "9aa3d95b3bc440fa88ea12eaa4456161";
+    let check = |path| format!("checks: [{{name: a, http: 'https://a.test/{path}?token=c4n4ry'}}]");
+
+    // This is how a release that shows the key masks the check.
+    let older = masked(&check("health")).replace("health", key);
+
+    assert_eq!(restored(&older, &check(key)), check(key));
+    assert_eq!(restored(&masked(&check(key)), &check(key)), check(key));
+}

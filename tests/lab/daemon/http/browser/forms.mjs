@@ -95,6 +95,19 @@ await play({
     await eventually(() => assert.equal(other.authorization, `Bearer ${SECRET}`));
   },
 
+  async 'a redirect to another host is refused, and a schedule gets the zone of the browser'() {
+    await anna.follow('Checks');
+    await anna.begin('Add check');
+    await anna.enter({ Name: 'moved', URL: `${site.url}/moved` });
+    await anna.press('Save');
+    await anna.seesErrorAt('URL', /another host: http:\/\/localhost:\d+\/login/);
+    await anna.enter({ Kind: ['Beat (cron job)'], Period: '0 3 * * *' });
+    await anna.finish('Save', 'Saved moved.');
+    assert.equal((await storedCheck('moved')).beat, '0 3 * * * Europe/Berlin');
+    await quorate(alpha, 'check', 'remove', 'moved');
+    await visit('wiki');
+  },
+
   async 'a window has a title and weekdays, and can be edited'() {
     await anna.begin('Plan maintenance');
     await anna.enter({ Title: MARKUP, When: ['Every week'], Sun: true });

@@ -21,6 +21,7 @@ export async function startSite() {
     for await (const part of request) parts.push(part);
     if (request.method === 'POST') site.received.push(Buffer.concat(parts).toString());
     site.authorization = request.headers.authorization;
+    if (request.url === '/moved') return answer.writeHead(302, { Location: `http://localhost:${request.socket.localPort}/login` }).end();
     const failure = request.method === 'GET' && site.failure;
     answer.writeHead(failure ? 503 : 200).end(failure || 'ok');
   });

@@ -1,0 +1,224 @@
+//! Infers an outage of the nodes' own network connection (the *uplink*) in a cluster that has no
+//! uplink check (M35).
+//!
+//! The uplink is down if several sites on the internet have failed, and since then no site has
+//! answered and no contact has been reached. This needs no connection of its own, and delays no
+//! alert: the first alerts are tried as usual, and their failure is the evidence.
+//!
+//! | stage | the outages of sites | their alerts |
+//! |---|---|---|
+//! | in doubt: nothing has been reached since a site failed | are behind the uplink, for at most `DOUBT_MAX` | are tried |
+//! | the incident about the uplink is open, or ended less than `SETTLING` ago | are behind the uplink | are replaced by the alert about the uplink |
+//! | otherwise | are ordinary | are sent |
+//!
+//! The module `uplink` says what it means for an outage to be *behind the uplink*.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+use crate::checks::uplink::SETTLING;
+use crate::config::{CheckPolicy, MonitorConfig, Severity, TargetPlace};
+use crate::mutant::{MonitorRule, keeps};
+use crate::probing::reports::{NodeReport, ReportTable};
+use crate::record::{BacklogPlan, Incident, Record, Subject, SubjectState};
+use crate::time::Now;
+
+/// How long an outage may be left out of the uptime while the evidence is incomplete. In this time,
+/// a second site fails at the default interval, and all voters try to reach the contacts.
+const DOUBT_MAX: Duration = Duration::from_secs(120);
+
+const REASON: &str = "no site on the internet and no contact could be reached";
+
+/// An open outage of a check whose target is on the internet.
+struct OutsideOutage<'a> {
+    /// The index of `incident` in `Record::incidents`.
+    index: usize,
+    incident: &'a Incident,
+    check: &'a CheckPolicy,
+}
+
+impl OutsideOutage<'_> {
+    /// Returns whether this is the outage of a site that has failed after `way_out`.
+    fn is_in_doubt(&self, way_out: WallTime) -> bool {
+        // Count from the probe that confirmed the failure. A probe of another site may just have
+        // got through while the first failed probe was running.
+        let confirmed = self.incident.began().after(self.check.confirm).min(self.incident.since);
+        site_of(self.check).is_some() && way_out < confirmed
+    }
+}
+
+/// Returns the latest inferred outage of the uplink, even if it has ended.
+pub(super) fn last_outage(record: &Record) -> Option<&Incident> {
+    record.incidents.iter().rfind(|it| it.subject == Subject::Uplink)
+}
+
+/// Records whether the site of `check` answers at a private address, according to its `reports`.
+/// The last result is kept while the site does not answer.
+pub(super) fn note_address(state: &mut SubjectState, check: &CheckPolicy, reports: &[NodeReport]) {
+    if site_of(check).is_none() {
+        state.is_nearby = false;
+    } else if reports.iter().any(has_answer) {
+        state.is_nearby = reports.iter().any(is_nearby);
+    }
+}
+
+/// Opens or ends the incident about the uplink, and marks the outages that are behind it.
+///
+/// The master calls this before it evaluates the checks, so that an outage that ends is not in
+/// doubt any more. It calls this again once the new outages have their recipients.
+pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &ReportTable, now: Now) {
+    let is_in_use = config.uplink.is_none() && keeps(MonitorRule::InferredUplink);
+    let has_outages = is_in_use && outside_outages(record, config).next().is_some();
+    // Without an outage to explain, no evidence is needed.
+    let way_out = if has_outages { last_way_out(record, config, reports, now) } else { now.wall };
+
+    let open = record.open_incidents_mut().find(|it| it.subject == Subject::Uplink);
+    if let Some(uplink) = open {
+        if way_out > uplink.since {
+            uplink.ended = Some(now.wall);
+        }
+    } else if let Some(since) = start_of_outage(record, config, way_out) {
+        let uplink = record.begin_incident(Subject::Uplink, REASON.into(), now.wall);
+        uplink.since = since;
+        // This alert can only arrive when the outage is over.
+        uplink.severity = Severity::Warning;
+    }
+
+    if is_in_use {
+        let behind = outages_behind(record, config, way_out, now.wall);
+        let incidents = record.incidents.iter_mut().enumerate();
+        for (index, incident) in incidents.filter(|(_, it)| it.ended.is_none()) {
+            incident.is_behind_uplink = behind.contains(&index);
+        }
+    }
+}
+
+/// Returns the inferred outage of the uplink if it is open, or if the nodes have not had the time
+/// to probe again since its end.
+pub(crate) fn recent_outage(record: &Record, now: WallTime) -> Option<&Incident> {
+    last_outage(record).filter(|it| it.ended.is_none_or(|ended| now.since(ended) < SETTLING))
+}
+
+/// Returns when the uplink went down, if the outages in doubt prove that it is down.
+fn start_of_outage(record: &Record, config: &MonitorConfig, way_out: WallTime) -> Option<WallTime> {
+    let in_doubt: Vec<_> =
+        outside_outages(record, config).filter(|it| it.is_in_doubt(way_out)).collect();
+    let since = in_doubt.iter().map(|it| it.incident.since).min()?;
+    if !has_several_sites(in_doubt.iter().map(|it| it.check)) {
+        return None;
+    }
+
+    // An outage that is still open may date from an earlier failure of the uplink. The contacts
+    // that its alert was meant for are then the recipients of that failure.
+    let earlier = last_outage(record);
+    let incidents = in_doubt.iter().map(|it| it.incident).chain(earlier);
+    let waiting = incidents.flat_map(|it| &it.recipients).filter(|it| it.told.is_none());
+    let contacts: BTreeSet<_> = waiting.map(|it| &it.contact).collect();
+
+    // The plan `Connect` is chosen when no voter could reach the contact's server.
+    let is_unreachable = |name: &Name| {
+        let state = record.contacts.iter().find(|it| it.name == *name);
+        let failures = state.and_then(|it| it.failures.as_ref());
+        failures.is_some_and(|it| it.plan == BacklogPlan::Connect && it.last >= since)
+    };
+    let is_cut_off = !contacts.is_empty() && contacts.into_iter().all(is_unreachable);
+    is_cut_off.then(|| since.max(earlier.and_then(|it| it.ended).unwrap_or(since)))
+}
+
+/// Returns the indices of the open outages that are behind the uplink.
+fn outages_behind(
+    record: &Record,
+    config: &MonitorConfig,
+    way_out: WallTime,
+    now: WallTime,
+) -> BTreeSet<usize> {
+    let mut outages = outside_outages(record, config).peekable();
+    let is_nearby = |name: &Name| {
+        record.states.get(&Subject::Check(name.clone(), None)).is_some_and(|it| it.is_nearby)
+    };
+    let outside = config.checks.iter().filter(|(name, _)| !is_nearby(name));
+    if outages.peek().is_none() || !has_several_sites(outside.map(|(_, check)| check)) {
+        return BTreeSet::new();
+    }
+
+    let uplink = recent_outage(record, now);
+    let behind = outages.filter(|outage| {
+        let incident = outage.incident;
+        match uplink {
+            Some(uplink) => incident.is_behind_uplink || incident.since >= uplink.since,
+            None => {
+                outage.is_in_doubt(way_out)
+                    && !incident.recipients.is_empty()
+                    && now.since(incident.since) < DOUBT_MAX
+            }
+        }
+    });
+    behind.map(|it| it.index).collect()
+}
+
+/// Returns the open outages of the checks whose target is on the internet.
+fn outside_outages<'a>(
+    record: &'a Record,
+    config: &'a MonitorConfig,
+) -> impl Iterator<Item = OutsideOutage<'a>> {
+    record.incidents.iter().enumerate().filter_map(|(index, incident)| {
+        let Subject::Check(name, _) = &incident.subject else { return None };
+        if incident.ended.is_some() || incident.is_warning {
+            return None;
+        }
+
+        let check = config.checks.get(name)?;
+        let is_outside = matches!(check.place, TargetPlace::Site(_) | TargetPlace::Lookup)
+            && !record.states.get(&incident.subject)?.is_nearby;
+        is_outside.then_some(OutsideOutage { index, incident, check })
+    })
+}
+
+/// Returns the last known time at which a site has answered any node, or a contact was reached.
+fn last_way_out(
+    record: &Record,
+    config: &MonitorConfig,
+    reports: &ReportTable,
+    now: Now,
+) -> WallTime {
+    let sites = config.checks.iter().filter(|(_, check)| site_of(check).is_some());
+    let answered = sites
+        .map(|(name, _)| reports.of(name))
+        .filter(|reports| !reports.iter().any(is_nearby) && keeps(MonitorRule::SiteRefutes))
+        .flatten()
+        .filter(|report| has_answer(report))
+        .map(|report| now.wall.before(now.local.since(report.probed)));
+
+    let recipients = record.incidents.iter().flat_map(|it| &it.recipients);
+    let delivered = recipients.filter(|it| it.was_reached()).map(|it| it.at);
+    let reached = delivered.chain(record.last_connection());
+    let reached = if keeps(MonitorRule::ContactRefutes) { reached.max() } else { None };
+
+    answered.chain(reached).max().unwrap_or_default()
+}
+
+/// Returns whether `checks` probe at least two different sites.
+fn has_several_sites<'a>(checks: impl Iterator<Item = &'a CheckPolicy>) -> bool {
+    let mut sites = checks.filter_map(site_of);
+    let Some(first) = sites.next() else { return false };
+    sites.any(|other| other != first) || !keeps(MonitorRule::SeveralSites)
+}
+
+/// Returns the hash of the host on the internet that `check` probes, unless the check is paused.
+fn site_of(check: &CheckPolicy) -> Option<u32> {
+    let TargetPlace::Site(host) = check.place else { return None };
+    (!check.is_paused).then_some(host)
+}
+
+fn has_answer(report: &NodeReport) -> bool {
+    report.outcome().is_up() || report.observation.result.has_answer
+}
+
+fn is_nearby(report: &NodeReport) -> bool {
+    has_answer(report) && report.observation.result.is_nearby && keeps(MonitorRule::NearbySite)
+}
