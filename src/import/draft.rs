@@ -1,7 +1,6 @@
 //! `EntryDraft`, a builder for one YAML mapping in cluster.yaml, such as a check or a contact. Its
 //! setters ignore empty values, so converters can copy optional settings without testing them.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
@@ -305,8 +304,7 @@ fn is_loopback(target: &str) -> bool {
     // Only the host matters, so any default port will do.
     let host = HostPort::parse(address, Some(1)).map_or_else(|_| address.to_owned(), |it| it.host);
 
-    host.trim_end_matches('.').eq_ignore_ascii_case("localhost")
-        || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+    quorate_settings::address::is_loopback(&host)
 }
 
 /// Formats `host:port`, with brackets around an IPv6 address.

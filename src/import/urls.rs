@@ -3,6 +3,7 @@
 
 use std::net::Ipv4Addr;
 
+use quorate_settings::cluster::hash;
 use quorate_settings::masks;
 
 use super::conversion::{Conversion, Drafted};
@@ -15,6 +16,8 @@ const PUNCTUATION: [char; 16] =
 /// The length limit for a word, which is text without spaces or double quotes. A line with a longer
 /// word is not searched for URLs.
 const WORD_BYTES_MAX: usize = 8192;
+/// How many hexadecimal digits of a hash stand in a name for the keys of a path.
+const HASH_DIGITS: usize = 6;
 
 /// Returns whether `text` looks like a list of URLs: at least half of its lines have a URL or a
 /// host.
@@ -135,7 +138,14 @@ pub(super) fn name_of(url: &str) -> String {
     let rest = rest.unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let host = authority.rsplit('@').next().unwrap_or_default();
-    [host, &masks::without_keys(path.trim_end_matches('/'))].concat()
+    let path = path.trim_end_matches('/');
+    let shown = masks::without_keys(path);
+    if shown == path {
+        return [host, path].concat();
+    }
+
+    // URLs that differ only in their keys need different names.
+    format!("{host}{shown} {}", &hash(path).to_string()[..HASH_DIGITS])
 }
 
 /// Returns `line` without its `#` comment and list bullet. The result is empty for a line that has

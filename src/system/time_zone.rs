@@ -69,15 +69,20 @@ pub fn of_process() -> Option<TimeZone> {
 
 /// Returns the name of the zone that [`of_process`] finds, or `None` if it has none, as with a
 /// POSIX rule in `TZ`. The name of the machine's zone is the end of the link /etc/localtime
-/// (localtime(5)). Where that file is a copy, /etc/timezone may have the name.
+/// (localtime(5)). Where that file is a copy, the zones in the database's zone.tab are compared.
 pub fn name_of_process() -> Option<String> {
     let Some(zone) = of_process().filter(|zone| !is_utc(zone)) else { return Some("UTC".into()) };
 
     let link = fs::read_link("/etc/localtime").map(|path| path.to_string_lossy().into_owned());
-    let sources = [std::env::var("TZ").ok(), link.ok(), fs::read_to_string("/etc/timezone").ok()];
-    let mut names = sources.iter().flatten().filter_map(|it| it.trim().rsplit("zoneinfo/").next());
-    let name = names.find(|name| named(name.trim_start_matches(':')).as_ref() == Some(&zone))?;
-    Some(name.trim_start_matches(':').to_owned())
+    let paths = [std::env::var("TZ").ok(), link.ok()];
+    let stated = paths.iter().flatten().filter_map(|it| it.rsplit("zoneinfo/").next());
+    let table = fs::read_to_string(format!("{}/zone.tab", database_directory())).ok();
+    let listed = table.iter().flat_map(|it| it.lines()).filter_map(|row| row.split('\t').nth(2));
+
+    // A zone that is mounted at a container's /etc/localtime covers the target of that link, which
+    // is usually Etc/UTC.
+    let names = stated.map(|it| it.trim_start_matches(':')).filter(|it| !it.ends_with("UTC"));
+    names.chain(listed).find(|name| named(name).as_ref() == Some(&zone)).map(str::to_owned)
 }
 
 fn is_utc(zone: &TimeZone) -> bool {

@@ -153,8 +153,8 @@ impl WebRouter {
             && let Some(zone) = &call.body.zone
             && let Some(beat) = local_zone::beat_of(&edited.text, name)
             && local_zone::beat_lacks_zone(&beat)
-            && let Some(edit) = local_zone::edit_of_beat(name, &beat, zone)
         {
+            let edit = local_zone::edit_of_beat(name, &beat, zone);
             edited.text = yaml_edit::write(&edited.text, &[edit])?;
         }
 

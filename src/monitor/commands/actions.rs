@@ -69,7 +69,8 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
             check was down already. With --for, CHECK may also name a service or a voter.\n\n\
             A schedule in place of --for adds a maintenance window to `silences` in\n\
             cluster.yaml. To remove the window, repeat the command with --end. Unless you\n\
-            name a time zone, schedules are in UTC, and dates are in this machine's zone.",
+            name a time zone, dates are in this machine's zone. So is a new schedule, unless\n\
+            cluster.yaml has `time_zone`.",
     exits: &[REFUSED, (65, "the schedule is invalid"), UNREACHABLE, UNCONFIRMED, DENIED],
     examples: "quorate silence shop --for 2h\n\
                quorate silence shop --end\n\

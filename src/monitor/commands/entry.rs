@@ -124,7 +124,7 @@ pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
          redirects to another host, unless the check has expect= or redirects=. Other\n\
          results do not change the exit code.",
     exits: EXITS,
-    examples: "quorate check add shop https://shop.example.net/health expect=200\n\
+    examples: "quorate check add shop https://shop.example.net/health expect=ok\n\
                quorate check add db tcp=10.0.0.5:5432 every=10s group=Storage public=true\n\
                quorate check add backup beat=26h notify=ops,phone",
     ..spec("check add", Monitor, "add a check, or replace it", parse)
@@ -267,7 +267,7 @@ fn parse(args: &mut Args) -> Parsed {
         edits.extend(command.edit_of_zone(settings, &body, &final_name).map_err(usage)?);
 
         let mut results = None;
-        if is_probed && command.final_kind(settings) == Some("http") {
+        if is_probed && command.typed_kind() == Some("http") {
             let before = settings.and_then(|it| it.check(name)).map(|it| &**it);
             results = first_probe::try_unsaved(&paths.socket, &body, &edits, before, &final_name)?;
         }
@@ -416,20 +416,19 @@ impl EntryCommand {
         (self.list.kind)(settings?, self.name_in(settings))
     }
 
-    /// Returns the kind that the entry has after `add` or `set`, as far as the arguments are valid.
-    fn final_kind(&self, settings: Option<&Monitoring>) -> Option<&'static str> {
-        let typed = match self.edit_for_add() {
-            Ok(YamlEdit::PutEntry(_, YamlValue::Table(keys))) => keys,
-            Ok(_) | Err(_) => Vec::new(),
+    /// Returns the kind that the arguments give, if any.
+    fn typed_kind(&self) -> Option<&'static str> {
+        let Ok(YamlEdit::PutEntry(_, YamlValue::Table(typed))) = self.edit_for_add() else {
+            return None;
         };
         let mut kinds = self.list.mapping.kinds.iter().map(|kind| kind.key.name);
-        let kind = kinds.find(|kind| typed.iter().any(|(key, _)| key == kind));
-        kind.or_else(|| self.present_kind(settings))
+        kinds.find(|kind| typed.iter().any(|(key, _)| key == kind))
     }
 
-    /// Returns the edit that adds the local time zone to a typed schedule without one. A schedule
-    /// that the check has already keeps its meaning. `body` is the text of cluster.yaml, and
-    /// `final_name` is the name of the check after the other edits.
+    /// Returns the edit that adds a time zone to a typed schedule without one: the zone that the
+    /// check names so far, or else the local one. A schedule that the check has already keeps its
+    /// meaning. `body` is the text of cluster.yaml, and `final_name` is the name of the check after
+    /// the other edits.
     fn edit_of_zone(
         &self,
         settings: Option<&Monitoring>,
@@ -440,11 +439,19 @@ impl EntryCommand {
         let pairs = assignment::usual_pairs(self.list.mapping, &self.assignments, kind)?;
         let Some((_, beat)) = pairs.iter().find(|(key, _)| key == "beat") else { return Ok(None) };
 
-        let is_new = || local_zone::beat_of(body, self.name_in(settings)).as_ref() != Some(beat);
-        if !local_zone::beat_lacks_zone(beat) || !is_new() {
+        if !local_zone::beat_lacks_zone(beat) {
             return Ok(None);
         }
-        Ok(local_zone::edit_of_beat(final_name, beat, &local_zone::of_command(body)?))
+
+        let stored = local_zone::beat_of(body, self.name_in(settings));
+        if stored.as_ref() == Some(beat) {
+            return Ok(None);
+        }
+        let zone = match stored.as_deref().and_then(local_zone::zone_of_beat) {
+            Some(zone) => zone.to_owned(),
+            None => local_zone::of_command(body)?,
+        };
+        Ok(Some(local_zone::edit_of_beat(final_name, beat, &zone)))
     }
 
     /// Checks whether `settings` have the entry. A missing entry is an error for `set`, `pause` and
@@ -462,7 +469,7 @@ impl EntryCommand {
         match self.verb {
             Verb::Add => {
                 if let Some(present) = self.present_kind(settings)
-                    && let Some(new) = self.final_kind(settings)
+                    && let Some(new) = self.typed_kind()
                     && new != present
                     && !self.may_replace
                 {

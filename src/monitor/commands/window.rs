@@ -93,35 +93,40 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
 
         let mut window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
         if is_recurring {
-            add_zone(&mut window, &committed(&paths.socket)?.body)?;
+            window = with_zone(window, &committed(&paths.socket)?.body)?;
         }
         let change = Change::Entries(vec![make_edit("silences", window)]);
         change::edit(&paths.socket, &change, flags, console)
     })
 }
 
-/// Adds the local time zone to the schedule of a recurring `window` that has none. `body` is the text
-/// of cluster.yaml. If it has this very window already, the command refers to that one.
-fn add_zone(window: &mut YamlValue, body: &str) -> Result<(), Failure> {
+/// Returns the recurring `window` with a time zone. `body` is the text of cluster.yaml. If it has
+/// this window already, in any zone or in none, the command refers to that one.
+fn with_zone(window: YamlValue, body: &str) -> Result<YamlValue, Failure> {
     let tree = yaml::read(body, "cluster.yaml").map_err(invalid)?;
-    if entries::position(&tree, "silences", &window.tree()).is_some() {
-        return Ok(());
+    let is_stored = |it: &YamlValue| entries::position(&tree, "silences", &it.tree()).is_some();
+    let in_zone = |zone: &str| {
+        let YamlValue::Table(mut keys) = window.clone() else { return None };
+        let (_, value) = keys.iter_mut().find(|(key, _)| RECURRING.contains(&key.as_str()))?;
+        let (YamlValue::Text(schedule) | YamlValue::Word(schedule)) = value else { return None };
+        if !local_zone::window_lacks_zone(schedule) {
+            return None;
+        }
+        *schedule = format!("{} {zone}", schedule.trim());
+        Some(YamlValue::Table(keys))
+    };
+
+    let has_zone = in_zone("UTC").is_none();
+    if has_zone || is_stored(&window) {
+        return Ok(window);
+    }
+    let zones = local_zone::zones_of_windows(&tree, &RECURRING);
+    if let Some(stored) = zones.into_iter().filter_map(in_zone).find(is_stored) {
+        return Ok(stored);
     }
 
-    let YamlValue::Table(keys) = window else { return Ok(()) };
-    for (key, value) in keys {
-        if let YamlValue::Text(schedule) | YamlValue::Word(schedule) = value
-            && RECURRING.contains(&key.as_str())
-            && local_zone::window_lacks_zone(schedule)
-        {
-            let zone =
-                local_zone::of_command(body).map_err(|why| Failure::new(Exit::Usage, why))?;
-            if let Some(local) = local_zone::with_zone(schedule, &zone) {
-                *schedule = local;
-            }
-        }
-    }
-    Ok(())
+    let zone = local_zone::of_command(body).map_err(|why| Failure::new(Exit::Usage, why))?;
+    Ok(in_zone(&zone).unwrap_or(window))
 }
 
 /// Whether the arguments give an end time with `--for`, or with `--until` but no `--from`. Such an

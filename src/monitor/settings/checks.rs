@@ -282,10 +282,13 @@ pub(super) fn read(
             let problem = item.problem(format!("two checks are named `{}`", check.name));
             top.tolerate::<()>(Err(problem.hint("names must be unique: rename or remove one")))?;
         }
-        // A beat has no target, but its token belongs to one job.
-        let target_key = if check.probe.is_some() { check.kind() } else { "token" };
+        // A header or `sni` may select the site. A beat has no address, so its token and its group
+        // tell whose job it is.
+        let qualifiers =
+            if check.probe.is_some() { ["headers", "sni"] } else { ["token", "group"] };
+        let target_keys = [&[check.kind()][..], &qualifiers].concat();
         let definitions = &mut config.definitions.checks;
-        top.tolerate(definition::add(&check.name, &table, Some(target_key), definitions))?;
+        top.tolerate(definition::add(&check.name, &table, &target_keys, definitions))?;
         dependents.extend(table.field(&NEEDS).map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }

@@ -233,7 +233,7 @@ pub(super) fn read(
         let policy = read_policy(&contact, table, &names)?;
         contact.is_combined = policy.combine.is_some();
         contact.time_zone = contact.time_zone.or_else(|| default_zone.clone());
-        definition::add(name, table, None, definitions)?;
+        definition::add(name, table, &[], definitions)?;
         contacts.push((contact, policy));
     }
     Ok(contacts)

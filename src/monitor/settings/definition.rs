@@ -39,12 +39,12 @@ pub(crate) const NOT_IDENTIFYING: [&str; 10] = [
 ];
 
 /// Adds the fingerprint and the previous name (`was`) of `entry` to `all`. Rejects the entry if
-/// another entry claims the same previous name. `target_key` is the key that holds the target of a
-/// check.
+/// another entry claims the same previous name. `target_keys` are the keys that define the target of
+/// a check.
 pub(super) fn add(
     name: &Name,
     entry: &Table<'_>,
-    target_key: Option<&str>,
+    target_keys: &[&str],
     all: &mut BTreeMap<Name, Definition>,
 ) -> Result<(), ConfigError> {
     let was = NAME.read(entry, WAS.name)?.filter(|was| was != name);
@@ -62,7 +62,7 @@ pub(super) fn add(
         fingerprint(&text)
     };
     let fingerprint = hash_of(&|key| !NOT_IDENTIFYING.contains(&key));
-    let target = target_key.map_or(0, |target_key| hash_of(&|key| key == target_key));
+    let target = hash_of(&|key| target_keys.contains(&key));
     all.insert(name.clone(), Definition { fingerprint, target, was });
     Ok(())
 }

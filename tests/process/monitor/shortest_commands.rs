@@ -8,6 +8,7 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::contacts::assert_has;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
+use crate::support::shop::edit;
 use crate::support::skipping::has_time_zones;
 use crate::support::stub_server::{StubServer, response};
 
@@ -162,10 +163,14 @@ fn a_typed_schedule_gets_the_zone_of_the_cluster_or_else_of_the_machine() {
     succeed(node, &["check", "add", "third", "beat=26h"]);
     succeed(node, &["silence", "first", "--daily", "2am to 4am"]);
     assert_has(&document(node), &["0 3 * * * Asia/Tokyo", "0 4 * * * UTC\"", "04:00 Asia/Tokyo"]);
+
+    // The entries keep their zone when the local one changes.
+    succeed(node, &["set", "time_zone=Europe/Berlin"]);
+    succeed(node, &["check", "set", "first", "beat=0 5 * * *"]);
+    assert_has(&document(node), &["0 5 * * * Asia/Tokyo"]);
     succeed(node, &["silence", "first", "--daily", "2am to 4am", "--end"]);
     assert!(!document(node).contains("silences"));
 
-    succeed(node, &["set", "time_zone=Europe/Berlin"]);
     succeed(node, &["check", "set", "third", "beat=@midnight", "name=fourth"]);
     succeed(node, &["silence", "--all", "--weekly", "Sun 02:00-04:00"]);
     assert_has(&document(node), &["@daily Europe/Berlin", "Sun 02:00-04:00 Europe/Berlin"]);
@@ -176,19 +181,18 @@ fn a_stored_schedule_without_a_zone_stays_in_utc_when_its_command_is_repeated() 
     if !has_time_zones() {
         return;
     }
-    let cluster = one_node_in("UTC");
+    let cluster = one_node_in("Asia/Tokyo");
     let node = &cluster.nodes[0];
+    let checks = "checks: [{name: backup, beat: \"0 3 * * *\"}]";
+    let silences = "silences: [{daily: \"02:00-04:00\", checks: [backup]}]";
+    edit(node, |text| format!("{text}{checks}\n{silences}\n"));
     let add = ["check", "add", "backup", "beat=0 3 * * *"];
     let silence = ["silence", "backup", "--daily", "02:00-04:00"];
-    succeed(node, &add);
-    succeed(node, &silence);
-    succeed(node, &["set", "time_zone=Asia/Tokyo"]);
 
     let before = document(node);
     succeed(node, &add);
     succeed(node, &silence);
     assert_eq!(document(node), before);
-    assert_eq!(before.matches("Asia/Tokyo").count(), 1);
 
     succeed(node, &[&silence[..], &["--end"]].concat());
     assert!(!document(node).contains("silences"));

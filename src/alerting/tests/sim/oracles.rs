@@ -8,13 +8,16 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
 use super::guarantee::Guarantee;
-use super::world::{Arrival, World, index_of};
+use super::world::{Arrival, Machine, World, index_of};
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record};
 
 /// The time, in seconds, within which an undisturbed cluster must report an outage.
 const DETECTED_WITHIN: u64 = 24;
 /// The maximum time, in seconds, for which a probe result can influence a decision.
 const FORGOTTEN_AFTER: u64 = 20;
+
+/// The minimum time, in seconds, for which a node must fail to justify a partial warning (M34).
+const PARTLY_MIN: u64 = 480 - FORGOTTEN_AFTER;
 
 /// The maximum number of times that one notice may arrive: 5 immediate attempts (one per voter),
 /// plus 4 resends after pauses, plus 3 extra tries when the contact seems to work again.
@@ -44,6 +47,10 @@ struct TargetHistory {
     /// The last second in which no alert was required, because the target was up, was in a
     /// maintenance window, or had a failed dependency.
     last_excused: u64,
+    /// The last second in which every node could reach the target.
+    last_up_for_all: u64,
+    /// The last second in which some node had not reached the target for `PARTLY_MIN`.
+    last_partly: Option<u64>,
 }
 
 impl TargetHistory {
@@ -205,8 +212,17 @@ impl Oracles {
                 history.last_excused = now;
             }
 
+            let is_unreached = |(node, machine): (usize, &Machine)| {
+                machine.has_no_uplink || world.fails_for(index, node)
+            };
+            if !world.machines.iter().enumerate().any(is_unreached) {
+                history.last_up_for_all = now;
+            } else if now >= history.last_up_for_all + PARTLY_MIN {
+                history.last_partly = Some(now);
+            }
+
             if now >= history.last_excused.max(self.disturbed) + DETECTED_WITHIN {
-                let mut open = world.committed.open_incidents();
+                let mut open = world.committed.open_incidents().filter(|it| !it.is_partial);
                 let incident = open.find(|incident| incident.subject.check() == Some(name));
                 let is_due = incident.is_some_and(|incident| !incident.recipients.is_empty());
                 assert!(is_due, "an outage that a majority sees for long enough is reported");
@@ -259,6 +275,11 @@ impl Oracles {
     /// incident covers the same outage.
     fn check_new_incident(&self, record: &Record, incident: &Incident, name: &Name, now: u64) {
         let history = self.targets[index_of(name)];
+        if incident.is_partial {
+            let is_lasting = history.last_partly.is_some_and(|it| now <= it + FORGOTTEN_AFTER);
+            assert!(is_lasting, "a warning was caused by a short failure of one node");
+            return;
+        }
 
         // If the check is flapping, the incident may be opened long after the failure began. In
         // that case the failure is already in `self.failures`, and was verified when it was added.
@@ -272,7 +293,7 @@ impl Oracles {
 
         // Each earlier incident must have ended, and the target must have failed since then.
         let same_subject = record.incidents.iter().filter(|it| it.subject == incident.subject);
-        for earlier in same_subject.filter(|it| it.number < incident.number) {
+        for earlier in same_subject.filter(|it| it.number < incident.number && !it.is_partial) {
             let ended = self.decisions.get(&earlier.number).and_then(|span| span.ended);
             // The target must have failed after the earlier incident ended. A flapping incident,
             // however, ends on a timer, and the next failure may have begun just before the timer

@@ -134,6 +134,18 @@ fn only_a_loopback_target_gets_the_note_about_its_node() {
 fn a_key_in_a_path_becomes_no_part_of_a_name_and_gets_no_guessed_plain_http() {
     let target = "a.test/v3/9aa3d95b3bc440fa88ea12eaa4456161";
     assert_has(&import(format!("https://{target}")).printed(), &["a.test/v3/…"]);
+    let name_line = |target: &str| {
+        let printed = import(format!("https://{target}")).printed();
+        printed
+            .lines()
+            .find(|it| it.contains("name:"))
+            .unwrap()
+            .split(',')
+            .next()
+            .unwrap()
+            .to_owned()
+    };
+    assert_ne!(name_line(target), name_line(&target.replace("9aa", "8bb")));
 
     let table = import(format!("URL,Type\n{target},HTTP\nb.test/health,HTTP\n"));
     assert_has(&table.stderr, &["has a secret, but no scheme"]);
