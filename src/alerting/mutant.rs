@@ -276,6 +276,8 @@ pub enum MonitorRule {
     SiteRefutes,
     /// M35: a contact that is reached shows that the uplink works.
     ContactRefutes,
+    /// M35: an inferred outage of the uplink is not reported if no site recovers with it.
+    UplinkNeedsRecovery,
     /// M35: a site that answers at a private address is in the local network.
     NearbySite,
     /// M16: a removed check that returns gets its history back.

@@ -25,14 +25,14 @@ use crate::checks::uplink::SETTLING;
 use crate::config::{CheckPolicy, MonitorConfig, Severity, TargetPlace};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::{NodeReport, ReportTable};
-use crate::record::{BacklogPlan, Incident, Record, Subject, SubjectState};
+use crate::record::{BacklogPlan, ContactState, Incident, Record, Subject, SubjectState};
 use crate::time::Now;
 
 /// How long an outage may be left out of the uptime while the evidence is incomplete. In this time,
-/// a second site fails at the default interval, and all voters try to reach the contacts.
+/// a second site fails at the default interval, and the contacts are tried.
 const DOUBT_MAX: Duration = Duration::from_secs(120);
 
-const REASON: &str = "no site on the internet and no contact could be reached";
+const REASON: &str = "no site and no contact answered; `quorate incidents` lists the sites";
 
 /// An open outage of a check whose target is on the internet.
 struct OutsideOutage<'a> {
@@ -40,6 +40,8 @@ struct OutsideOutage<'a> {
     index: usize,
     incident: &'a Incident,
     check: &'a CheckPolicy,
+    /// When the master declared the present failure. The incident of a flapping check is older.
+    since: WallTime,
 }
 
 impl OutsideOutage<'_> {
@@ -47,13 +49,18 @@ impl OutsideOutage<'_> {
     fn is_in_doubt(&self, way_out: WallTime) -> bool {
         // Count from the probe that confirmed the failure. A probe of another site may just have
         // got through while the first failed probe was running.
-        let confirmed = self.incident.began().after(self.check.confirm).min(self.incident.since);
+        let confirmed = self.began().after(self.check.confirm).min(self.since);
         site_of(self.check).is_some() && way_out < confirmed
+    }
+
+    /// Returns the time of the first failed probe, as far as it is known.
+    fn began(&self) -> WallTime {
+        if self.since == self.incident.since { self.incident.began() } else { self.since }
     }
 }
 
 /// Returns the latest inferred outage of the uplink, even if it has ended.
-pub(super) fn last_outage(record: &Record) -> Option<&Incident> {
+pub(crate) fn last_outage(record: &Record) -> Option<&Incident> {
     record.incidents.iter().rfind(|it| it.subject == Subject::Uplink)
 }
 
@@ -82,8 +89,9 @@ pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &Repo
         if way_out > uplink.since {
             uplink.ended = Some(now.wall);
         }
-    } else if let Some(since) = start_of_outage(record, config, way_out) {
+    } else if let Some(Start { began, since }) = start_of_outage(record, config, way_out) {
         let uplink = record.begin_incident(Subject::Uplink, REASON.into(), now.wall);
+        uplink.first_failure = Some(began);
         uplink.since = since;
         // This alert can only arrive when the outage is over.
         uplink.severity = Severity::Warning;
@@ -98,17 +106,26 @@ pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &Repo
     }
 }
 
-/// Returns the inferred outage of the uplink if it is open, or if the nodes have not had the time
-/// to probe again since its end.
-pub(crate) fn recent_outage(record: &Record, now: WallTime) -> Option<&Incident> {
-    last_outage(record).filter(|it| it.ended.is_none_or(|ended| now.since(ended) < SETTLING))
+/// Returns whether the outage `uplink` is open, or has ended so recently that the nodes may not have
+/// probed again.
+pub(crate) fn is_recent(uplink: &Incident, now: WallTime) -> bool {
+    uplink.ended.is_none_or(|ended| now.since(ended) < SETTLING)
+}
+
+/// The start of an outage of the uplink.
+struct Start {
+    /// When the first probe failed.
+    began: WallTime,
+    /// When the first site was declared down.
+    since: WallTime,
 }
 
 /// Returns when the uplink went down, if the outages in doubt prove that it is down.
-fn start_of_outage(record: &Record, config: &MonitorConfig, way_out: WallTime) -> Option<WallTime> {
+fn start_of_outage(record: &Record, config: &MonitorConfig, way_out: WallTime) -> Option<Start> {
     let in_doubt: Vec<_> =
         outside_outages(record, config).filter(|it| it.is_in_doubt(way_out)).collect();
-    let since = in_doubt.iter().map(|it| it.incident.since).min()?;
+    let since = in_doubt.iter().map(|it| it.since).min()?;
+    let began = in_doubt.iter().map(OutsideOutage::began).min()?;
     if !has_several_sites(in_doubt.iter().map(|it| it.check)) {
         return None;
     }
@@ -120,14 +137,24 @@ fn start_of_outage(record: &Record, config: &MonitorConfig, way_out: WallTime) -
     let waiting = incidents.flat_map(|it| &it.recipients).filter(|it| it.told.is_none());
     let contacts: BTreeSet<_> = waiting.map(|it| &it.contact).collect();
 
-    // The plan `Connect` is chosen when no voter could reach the contact's server.
     let is_unreachable = |name: &Name| {
-        let state = record.contacts.iter().find(|it| it.name == *name);
-        let failures = state.and_then(|it| it.failures.as_ref());
-        failures.is_some_and(|it| it.plan == BacklogPlan::Connect && it.last >= since)
+        record.contacts.iter().any(|it| it.name == *name && is_unreachable_since(it, since))
     };
-    let is_cut_off = !contacts.is_empty() && contacts.into_iter().all(is_unreachable);
-    is_cut_off.then(|| since.max(earlier.and_then(|it| it.ended).unwrap_or(since)))
+    if contacts.is_empty() || !contacts.into_iter().all(is_unreachable) {
+        return None;
+    }
+
+    let earliest = earlier.and_then(|it| it.ended).unwrap_or_default();
+    Some(Start { began: began.max(earliest), since: since.max(earliest) })
+}
+
+/// Returns whether a voter has failed to reach the server of `contact` at `since` or later. The
+/// other voters are not awaited. Their turns could outlast a short outage, and the last of them would
+/// then deliver an outdated alert.
+fn is_unreachable_since(contact: &ContactState, since: WallTime) -> bool {
+    let mut failures = contact.messages.iter().flat_map(|it| &it.failure);
+    let is_unread = contact.plan() == BacklogPlan::Connect || failures.any(|it| it.is_unread);
+    is_unread && contact.unable.iter().any(|it| it.at >= since)
 }
 
 /// Returns the indices of the open outages that are behind the uplink.
@@ -146,15 +173,15 @@ fn outages_behind(
         return BTreeSet::new();
     }
 
-    let uplink = recent_outage(record, now);
+    let uplink = last_outage(record).filter(|it| is_recent(it, now));
     let behind = outages.filter(|outage| {
         let incident = outage.incident;
         match uplink {
-            Some(uplink) => incident.is_behind_uplink || incident.since >= uplink.since,
+            Some(uplink) => incident.is_behind_uplink || outage.since >= uplink.since,
             None => {
                 outage.is_in_doubt(way_out)
                     && !incident.recipients.is_empty()
-                    && now.since(incident.since) < DOUBT_MAX
+                    && now.since(outage.since) < DOUBT_MAX
             }
         }
     });
@@ -173,9 +200,11 @@ fn outside_outages<'a>(
         }
 
         let check = config.checks.get(name)?;
-        let is_outside = matches!(check.place, TargetPlace::Site(_) | TargetPlace::Lookup)
-            && !record.states.get(&incident.subject)?.is_nearby;
-        is_outside.then_some(OutsideOutage { index, incident, check })
+        let state = record.states.get(&incident.subject)?;
+        let is_outside =
+            matches!(check.place, TargetPlace::Site(_) | TargetPlace::Lookup) && !state.is_nearby;
+        let since = if incident.is_flapping { *state.changes.last()? } else { incident.since };
+        (is_outside && state.is_failing).then_some(OutsideOutage { index, incident, check, since })
     })
 }
 

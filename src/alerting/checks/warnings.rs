@@ -125,7 +125,13 @@ impl WarningTracker {
         let mut outcomes = evidence.reports.of(name).iter().map(NodeReport::outcome);
 
         // Failures alone raise a warning only if they have lasted.
-        let is_lasting = has_been_partly(state, context.partly_limit, now);
+        // The state's age is wrong after a jump of cluster time, so the monotonic clock must agree.
+        let has_long_failed = |report: &NodeReport| {
+            report.outcome() == ProbeOutcome::Down
+                && now.local.since(report.confirmed()) >= context.partly_limit
+        };
+        let is_lasting = has_been_partly(state, context.partly_limit, now)
+            && evidence.reports.of(name).iter().any(has_long_failed);
         if !was_raised && !is_lasting && outcomes.all(|it| it != ProbeOutcome::Warning) {
             return Ballot::default();
         }

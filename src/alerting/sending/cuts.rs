@@ -113,27 +113,52 @@ pub(crate) fn merge_sides(record: &mut Record, now: WallTime) {
 
 /// Takes back the unsent alerts about the outages that an inferred outage of the uplink explains.
 /// While that outage lasts, their contacts become its recipients instead (M35).
+///
+/// If none of these outages has ended with that of the uplink, the uplink was not their cause. Its
+/// own alert is then taken back.
 pub(crate) fn replace_alerts_behind_uplink(record: &mut Record, now: WallTime) {
-    let Some(uplink) = inferred_uplink::recent_outage(record, now) else { return };
+    let Some(uplink) = inferred_uplink::last_outage(record) else { return };
     let Some(uplink_index) = record.index_of(uplink.number) else { return };
+    let since = uplink.since;
+    let is_explained =
+        |it: &Incident| it.is_behind_uplink && it.ended.is_none_or(|end| end >= since);
+
+    if !inferred_uplink::is_recent(uplink, now) {
+        let has_recovered = |it: &Incident| it.ended.is_some() && is_explained(it);
+        if !record.incidents.iter().any(has_recovered) && keeps(MonitorRule::UplinkNeedsRecovery) {
+            take_back_alerts(record, uplink_index);
+        }
+        return;
+    }
 
     for index in 0..record.incidents.len() {
-        let incident = &record.incidents[index];
-        let is_explained = incident.is_behind_uplink
-            && incident.ended.is_none_or(|end| end >= record.incidents[uplink_index].since);
-        if !is_explained {
+        if !is_explained(&record.incidents[index]) {
             continue;
         }
-
-        let unaware = incident.recipients.iter().filter(|it| !may_know(record, incident, it));
-        let unaware: Vec<Name> = unaware.map(|it| it.contact.clone()).collect();
-        record.incidents[index].recipients.retain(|it| !unaware.contains(&it.contact));
-
+        let contacts = take_back_alerts(record, index);
         let uplink = &mut record.incidents[uplink_index];
         if uplink.ended.is_none() {
-            unaware.iter().for_each(|contact| uplink.add_recipient(contact, now));
+            contacts.iter().for_each(|contact| uplink.add_recipient(contact, now));
         }
     }
+}
+
+/// Removes the recipients of the incident at `index` that cannot know of it, and returns them. A
+/// message that only waits for the next voter is dropped for this, and its other notices are due again.
+fn take_back_alerts(record: &mut Record, index: usize) -> Vec<Name> {
+    let number = record.incidents[index].number;
+    for contact in &mut record.contacts {
+        contact.messages.retain(|message| {
+            let is_unsent = message.attempt.is_none() && !message.is_repetition;
+            !is_unsent || message.notices.iter().all(|(other, _)| *other != number)
+        });
+    }
+
+    let incident = &record.incidents[index];
+    let unaware = incident.recipients.iter().filter(|it| !may_know(record, incident, it));
+    let unaware: Vec<Name> = unaware.map(|it| it.contact.clone()).collect();
+    record.incidents[index].recipients.retain(|it| !unaware.contains(&it.contact));
+    unaware
 }
 
 /// If a network partition caused the master's `incident`, returns the alert that the voters on the

@@ -94,7 +94,11 @@ pub(super) fn show(
     results.print(Format::Text, console)?;
 
     if let Some(command) = proposal_of_nodes(&settings, &results) {
-        console.note("only some nodes reach the target. If the others are not meant to, run:");
+        console.note(if settings.config.checks[name].alerts_if_partly {
+            "the check fails on some nodes, which is an outage. If it is not meant for them, run:"
+        } else {
+            "only some nodes reach the target. If the others are not meant to, run:"
+        });
         console.note(&format!("  {command}"));
     }
     Ok(())

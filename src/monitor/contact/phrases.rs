@@ -162,13 +162,16 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
         Subject::Service(service) if is_recovery && !incident.is_withdrawn => {
             format!("{} was down for {lasted}", shortened(service.to_string(), limit))
         }
+        Subject::Uplink if is_recovery => {
+            format!("the nodes had no internet connection for {lasted}")
+        }
+        Subject::Uplink => "the nodes have no internet connection".into(),
         Subject::Finding(_) => finding_sentence(notice, title, &lasted, limit),
         Subject::Check(..)
         | Subject::Contact(_)
         | Subject::Job(_)
         | Subject::Node(_)
         | Subject::Service(_)
-        | Subject::Uplink
         | Subject::Unwatched(..) => general_sentence(notice, &name, &lasted, limit),
     }
 }
@@ -215,6 +218,9 @@ fn general_sentence(notice: &Notice, name: &str, lasted: &str, limit: usize) -> 
         (NoticeKind::Up, true) => format!("{name} is free of its warning after {lasted}"),
         (NoticeKind::Down, true) if incident.is_flapping => {
             format!("{name} has a warning that comes and goes")
+        }
+        (NoticeKind::Down, true) if incident.is_partial => {
+            format!("{name} has a warning, and is down for some nodes")
         }
         (NoticeKind::Down, true) => format!("{name} has a warning"),
         (NoticeKind::StillDown, true) => format!("{name} still has a warning after {lasted}"),

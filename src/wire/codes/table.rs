@@ -968,7 +968,8 @@ codes! {
         ProbesIsolated = "probes-isolated":
             "All probes of a node fail while the probes of other nodes succeed, so this node's \
              results are ignored.",
-            "Check the routes, firewall and name servers of that node.";
+            "Check the routes, firewall and name servers of that node. If it watches your sites from \
+             outside, check your port forwards.";
         SecretMissing = "secret-missing":
             "This node cannot read a file that a check or a contact names.",
             "Copy the file to this node, readable by the daemon's user. On a volume that others \

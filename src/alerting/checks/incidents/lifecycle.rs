@@ -55,12 +55,15 @@ pub(super) fn open_incident<'a>(
     let state = &record.states[subject];
     let is_partial = is_warning && state.warning.is_partial;
     let mut reason = incident_reason(state, check, ballot);
+    let mut first_failure = first_failure(record, votes);
     if is_partial {
-        reason = format!("down for some nodes: {reason}").into();
+        let nodes: Vec<&str> = ballot.reports.iter().map(|report| &*report.node).collect();
+        reason = format!("it works from other nodes, but not from {}: {reason}", nodes.join(", "))
+            .into();
+        first_failure = Some(state.since);
     }
 
     let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
-    let first_failure = first_failure(record, votes);
 
     let incident = record.begin_incident(subject.clone(), reason, now);
     incident.first_failure = first_failure;

@@ -195,10 +195,24 @@ impl Run {
         assert_eq!(self.downtime, [0; 6]);
     }
 
+    /// Makes `checks` flap, and forgets the messages and the downtime so far.
+    fn flap(&mut self, checks: &[usize]) {
+        for is_down in [true, false].repeat(3) {
+            self.set_down(checks, is_down);
+            self.run_for(60);
+        }
+        self.world.arrivals.clear();
+        self.downtime = [0; 6];
+    }
+
     /// Cuts the nodes' own line. One site may stay down afterwards (M35).
     fn cut_the_line(&mut self) {
         let route = [Route::Missing, Route::Dropped][self.below(2) as usize];
-        let seconds = 120 + self.below(900);
+        let seconds = 75 + self.below(900);
+        let is_flapping = self.below(4) == 0;
+        if is_flapping {
+            self.flap(&SITES[1..]);
+        }
         self.set_down(&SITES, true);
         self.set_route(route);
         self.run_for(seconds);
@@ -212,7 +226,7 @@ impl Run {
         assert_eq!(uplink, DOWN_AND_UP);
         assert_eq!(self.kinds(SITES[0]), if stays_down { &DOWN[..] } else { &NOTHING });
         assert_eq!(self.downtime[SITES[0]] > 0, stays_down);
-        assert!(self.messages() <= 1 + usize::from(stays_down));
+        assert!(self.messages() <= 1 + usize::from(stays_down) || is_flapping);
         assert_eq!(self.downtime[1..], [0; 5]);
     }
 
@@ -238,6 +252,14 @@ impl Run {
             self.run_for(SETTLING);
         }
 
+        if variant == 1 && self.below(2) == 0 {
+            // The third site does not refute a failure of the line at once.
+            self.world.edit(|config| {
+                config.checks.get_mut(&check_name(SITES[2])).unwrap().every *= 4;
+            });
+            self.run_for(SETTLING);
+        }
+
         self.set_down(failing, true);
         self.set_down(&SITES, true);
         self.world.targets[SITES[2]].is_down = variant != 1;
@@ -251,7 +273,8 @@ impl Run {
         self.run_for(2 * SETTLING);
         for check in failing {
             assert_eq!(self.kinds(*check), DOWN_AND_UP, "variant {variant}");
-            assert!(self.downtime[*check] >= 330, "variant {variant}: {:?}", self.downtime);
+            let least = if variant == 1 { 230 } else { 330 };
+            assert!(self.downtime[*check] >= least, "variant {variant}: {:?}", self.downtime);
         }
         assert_eq!(self.notices(&Subject::Uplink).is_empty(), variant != 3);
     }

@@ -273,6 +273,7 @@ fn random_faults_detect_each_disabled_rule_about_the_default_settings() {
         MonitorRule::SeveralSites,
         MonitorRule::SiteRefutes,
         MonitorRule::ContactRefutes,
+        MonitorRule::UplinkNeedsRecovery,
         MonitorRule::NearbySite,
         MonitorRule::HistoryReturns,
         MonitorRule::HistoryNeedsTarget,
