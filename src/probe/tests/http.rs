@@ -187,7 +187,7 @@ fn a_refused_request_keeps_the_probe_interval_and_loopback_is_not_an_own_address
 
         let result = probe(&format!("http: http://{at}")).0;
         assert_eq!(result.keeps_interval, [401, 403, 429].contains(&status));
-        assert!(!result.is_own_address && !result.cannot_connect);
+        assert!(result.is_nearby && !result.is_own_address && !result.cannot_connect);
     }
 }
 

@@ -310,7 +310,8 @@ fn contacts_are_listed_without_their_secrets_and_changed_key_by_key() {
 
     ask(node, "contact list").refused(0, &["no contacts"]);
 
-    ask(node, &format!("contact add phone ntfy=http://{}/canary", unused_address())).printed();
+    let address = unused_address();
+    ask(node, &format!("contact add phone ntfy=http://{address}/canary --no-default")).printed();
     ask(node, "check add job beat=1h").printed();
     assert_eq!(report(node, "contact list")["checks"], json!([]));
 
