@@ -83,8 +83,8 @@ fn the_place_of_a_target_follows_from_its_kind_and_its_host() {
 
     // Nodes that share one machine have the same loopback targets, but may see other processes.
     let checks = "checks: [{name: a, tcp: '127.0.0.1:80'}, {name: b, process: b}]";
-    let shared = settings::parse(&committed(checks).replace("10.0.0.", "127.0.0.")).unwrap();
-    let checks = shared.unwrap().config.checks;
+    let shared = committed(checks).replace("10.0.0.", "127.0.0.").replace("2001:db8::3", "::1");
+    let checks = settings::parse(&shared).unwrap().unwrap().config.checks;
     assert_eq!([checks["a"].alerts_if_partly, checks["b"].alerts_if_partly], [false, true]);
 }
 
