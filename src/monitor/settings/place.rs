@@ -2,6 +2,7 @@
 //! the local network, or on the internet (M35).
 
 use quorate_alerting::config::TargetPlace;
+use quorate_probe::kinds::bare_host;
 use quorate_probe::settings::probes::{Probe, ProbeTarget};
 use quorate_settings::address::{is_loopback, is_private};
 
@@ -25,10 +26,7 @@ pub(super) fn of(probe: &Probe, is_one_machine: bool) -> TargetPlace {
         _ if is_own_loopback => TargetPlace::OwnMachine,
         // An inverted check is up while the nodes have no connection.
         _ if probe.is_inverted => TargetPlace::Nearby,
-        (_, Some(host)) if is_public(host) => {
-            let host = host.trim_end_matches('.');
-            TargetPlace::Site(fingerprint(host.strip_prefix("www.").unwrap_or(host)))
-        }
+        (_, Some(host)) if is_public(host) => TargetPlace::Site(fingerprint(&bare_host(host))),
         (ProbeTarget::Dns(query), None) if is_public(&query.name) => TargetPlace::Lookup,
         (ProbeTarget::Domain(_), _) => TargetPlace::Lookup,
         _ => TargetPlace::Nearby,

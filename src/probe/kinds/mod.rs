@@ -34,6 +34,7 @@ use crate::settings::probes::{Probe, ProbeTarget};
 
 pub use super::client::ProbeContext;
 pub use http::OTHER_HOST;
+pub use redirects::bare_host;
 
 /// Probes the target once, for at most `timeout`.
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {

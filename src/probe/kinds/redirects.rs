@@ -184,7 +184,8 @@ impl<'a> RedirectChain<'a> {
     }
 }
 
-fn bare_host(host: &str) -> String {
+/// Returns `host` without a leading `www.` and a trailing dot, which do not make it another site.
+pub fn bare_host(host: &str) -> String {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     host.strip_prefix("www.").unwrap_or(&host).to_owned()
 }
