@@ -1,6 +1,7 @@
 //! Checks that every voter can vote, has a correct entry in cluster.yaml, and is eligible to be
 //! master. Also adds notices about states that operators have requested, such as maintenance.
 
+use quorate_system::failure::split_advice;
 use quorate_wire::codes::Code;
 use quorate_wire::control::{PeerReport, StatusReport};
 use quorate_wire::findings::{Finding, Weight};
@@ -56,9 +57,10 @@ fn disk_fault(status: &StatusReport, writing_ms: Option<u64>) -> Option<Finding>
         && let Some(why) = &room.refusal
     {
         let message = format!("{node} cannot vote, because its disk refuses writes");
-        let advice = match room.scarcity {
-            Some(_) => format!("free up space on {node}"),
-            None => format!("make the state directory of {node} writable, as by a remount"),
+        let (why, remedy) = split_advice(why);
+        let advice = match (&room.scarcity, remedy) {
+            (None, Some(remedy)) => format!("on {node}, {remedy}"),
+            _ => format!("free up space on {node}"),
         };
         let finding = Finding::fault(Code::DiskBad, message, advice);
         return Some(finding.with_detail(&format!(": {why}")));

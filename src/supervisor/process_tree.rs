@@ -93,7 +93,10 @@ impl ProcessTree {
 
     /// Returns the names of the first few living processes, for a message.
     pub fn names(&self) -> String {
-        describe(&self.find(Snapshot::take()))
+        match Snapshot::take() {
+            Ok(snapshot) => describe(&self.find(Ok(snapshot))),
+            Err(error) => format!("unknown processes (cannot read /proc: {error})"),
+        }
     }
 
     /// Returns whether the process `pid` is excluded from the tree. `session` is `None` if the
@@ -204,7 +207,8 @@ impl ProcessTree {
     }
 }
 
-/// Returns all living descendants of `roots` that `scan` has found, or none if it has failed.
+/// Returns all living descendants of `roots` that `scan` has found. An empty result proves nothing,
+/// because the scan may have failed.
 ///
 /// If /proc hides processes, only the direct children of a root are found. That is enough for
 /// killing them all: when the children die, the grandchildren are reparented to the root, and the

@@ -15,7 +15,7 @@ use quorate_system::cgroup::{Cgroup, Own};
 use quorate_system::kill;
 use quorate_system::procfs::{self, Process, Snapshot};
 use rustix::event::{PollFd, PollFlags};
-use rustix::process::{Pid, Signal, WaitStatus, kill_process};
+use rustix::process::{Pid, Signal, WaitStatus, kill_process, kill_process_group};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
@@ -250,8 +250,23 @@ impl<'a> RunSupervisor<'a> {
 
         let scan = Snapshot::take_unless(|| self.next_action(crate::now()) == StopAction::Kill);
         let found = self.base.tree.signal(scan, signals);
+        // A scan fails if no file descriptor is left, which says nothing about the processes.
+        if found.is_empty() {
+            for signal in signals {
+                self.signal_main_group(*signal);
+            }
+        }
         if self.must_be_killable {
             self.ask_sudo_to_kill(&found);
+        }
+    }
+
+    /// Sends `signal` to the process group that CMD leads, or to CMD alone if it shares the group of
+    /// its caller. This takes no scan of /proc.
+    fn signal_main_group(&self, signal: Signal) {
+        // The id of a process that has been reaped may belong to another one.
+        if !self.main_has_ended && kill_process_group(self.main, signal).is_err() {
+            self.signal_main(signal);
         }
     }
 

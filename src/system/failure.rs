@@ -90,11 +90,21 @@ impl Failure {
             Some(rustix::io::Errno::ROFS) => {
                 "; that volume is mounted read-only: check the system log for the cause"
             }
+            Some(rustix::io::Errno::MFILE) => "; raise the limit of open files (ulimit -n)",
+            Some(rustix::io::Errno::NFILE) => {
+                "; find the program that holds the machine's file handles, or raise fs.file-max"
+            }
+            Some(rustix::io::Errno::NOMEM) => "; free up memory",
             _ => "",
         };
 
         Self::new(exit, format!("{what}: {error}{advice}"))
     }
+}
+
+/// Splits a message of [`Failure::of_system`] into what has happened and the advice, if it has any.
+pub fn split_advice(message: &str) -> (&str, Option<&str>) {
+    message.rsplit_once("; ").map_or((message, None), |(what, advice)| (what, Some(advice)))
 }
 
 impl From<io::Error> for Failure {

@@ -11,7 +11,7 @@ use std::path::Path;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
-use crate::control::{EventReport, SCHEMA};
+use crate::control::{CauseReport, EventReport, SCHEMA};
 
 /// The name of the current history file in the state directory.
 pub const FILE: &str = "history.log";
@@ -142,6 +142,10 @@ pub struct ReignReport {
     pub began: String,
     /// The code of the reason why the period ended, or null if it has not ended.
     pub ended: Option<String>,
+    /// Why the master has stopped, if this node saw that. On the other nodes, `ended` says only how
+    /// they learned of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CauseReport>,
     /// The data that this master is known to have lacked when it took over. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,

@@ -831,6 +831,19 @@ pub struct ChangeReport {
     /// if that master became unreachable or crashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
+    /// Why the mastership of `from` has ended. Absent if there was no previous master.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CauseReport>,
+}
+
+/// Why a mastership has ended. All nodes that could reach the master report the same cause.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CauseReport {
+    /// The code of the cause, such as `ended-transfer`.
+    pub code: String,
+    /// The cause in a few words, with the names of any services that have failed.
+    pub message: String,
 }
 
 /// The trailer of an event history. It says when the history was read, and whether it is complete.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use quorate_protocol::durable::{Byline, Document, Durable};
 use quorate_protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
+use quorate_protocol::effects::{EndCause, StopReason};
 use quorate_protocol::fitness::{Doubt, Unfitness};
 use quorate_protocol::membership::{ChangeRefusal, Unheard};
 use quorate_protocol::message::{
@@ -328,8 +329,12 @@ impl<'a> Any<'a> {
     }
 
     fn vote_request(&mut self) -> VoteRequest {
-        let released =
-            Released { master: self.name(), term: Term(self.number()), is_undone: self.is_so() };
+        let released = Released {
+            master: self.name(),
+            term: Term(self.number()),
+            is_undone: self.is_so(),
+            cause: self.end_cause(),
+        };
         VoteRequest {
             term: Term(self.number()),
             position: self.position(),
@@ -339,6 +344,14 @@ impl<'a> Any<'a> {
             release: self.is_so().then_some(released),
             freshness: self.is_so().then(|| self.number()),
             is_forced: self.is_so(),
+        }
+    }
+
+    fn end_cause(&mut self) -> Option<EndCause> {
+        match self.pick(3) {
+            0 => None,
+            1 => Some(StopReason::TransferAsked.into()),
+            _ => Some(EndCause { reason: StopReason::Unhealthy, services: ["web".into()].into() }),
         }
     }
 
@@ -441,6 +454,7 @@ impl<'a> Any<'a> {
             successor: self.maybe_name(),
             is_undone: self.is_so(),
             is_forced: self.is_so(),
+            cause: self.end_cause(),
         }
     }
 

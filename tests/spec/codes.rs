@@ -53,7 +53,7 @@ fn events() -> Vec<Event> {
         Event::Demoted { .. } => Event::Demoted { term: TERM, reason: StopReason::Failback },
         Event::StopConfirmed { .. } => Event::StopConfirmed { term: TERM },
         Event::MasterChanged { .. } => Event::MasterChanged {
-            from: None, to: None, term: TERM, reason: ChangeReason::Announced, silent_for: None,
+            from: None, to: None, term: TERM, reason: ChangeReason::Announced, silent_for: None, end: None,
         },
         Event::QuorumChanged { has_quorum: true, .. } =>
             Event::QuorumChanged { has_quorum: true, have: 2, need: 2 },

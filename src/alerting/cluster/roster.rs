@@ -25,6 +25,8 @@ const TENURE_MIN: Duration = Duration::from_secs(2);
 /// The time without a master is added up from sample to sample. Each step counts as at most this
 /// long, because a longer gap between samples means that this process was paused.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A lease owner that a disk has kept from committing for this long counts as none (M10).
+const UNWRITABLE_MAX: Duration = Duration::from_secs(10);
 /// How long a node may keep responding after it has announced that it is stopping.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
@@ -37,6 +39,8 @@ pub struct ClusterSample {
     /// The node that holds the master lease. It evaluates checks and sends alerts even while it is
     /// not allowed to run services.
     pub lease_owner: Option<Name>,
+    /// A voter that cannot write to its disk, if `lease_owner` can therefore commit no alert.
+    pub unwritable_voter: Option<Name>,
     /// If this node is the master, the data that it is known to have lacked at its start.
     pub loss: Option<KnownLoss>,
     pub unsupported: UnsupportedFeatures,
@@ -169,6 +173,10 @@ pub struct Roster {
     pub next_step: Option<String>,
     /// The reason why this node could not run services as master, with advice on how to fix it.
     pub own_obstacle: Option<OwnObstacle>,
+    /// Since when a disk has kept the lease owner from committing.
+    unwritable_since: Option<LocalTime>,
+    /// The voter because of whose disk the lease owner counts as none.
+    pub(crate) unwritable_voter: Option<Name>,
     /// The time of the last sample.
     observed: Option<LocalTime>,
     /// Which node holds the master lease, and since when. `None` if no node holds it.
@@ -183,7 +191,7 @@ impl Roster {
     }
 
     /// Updates the roster from a sample. Must be called about once per second.
-    pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
+    pub fn observe(&mut self, mut sample: ClusterSample, now: LocalTime) {
         self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
         self.master = sample.master;
         self.loss = sample.loss;
@@ -192,6 +200,12 @@ impl Roster {
         self.holders = sample.holders;
         self.awaited = sample.awaited;
         self.small = sample.small;
+
+        self.unwritable_since =
+            sample.unwritable_voter.is_some().then(|| self.unwritable_since.unwrap_or(now));
+        let has_lasted = self.unwritable_since.is_some_and(|at| now.since(at) >= UNWRITABLE_MAX);
+        self.unwritable_voter = sample.unwritable_voter.filter(|_| has_lasted);
+        sample.lease_owner.take_if(|_| has_lasted);
 
         // If the lease owner has changed, end the previous owner's period. Then start or extend the
         // period of the current owner.

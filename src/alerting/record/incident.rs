@@ -81,6 +81,9 @@ pub struct Incident {
     /// up to 0.11 discard this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_behind_uplink: bool,
+    /// Whether an incident about the quorum had a master, which could not commit (M10).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_only_monitoring: bool,
     /// When the planned work ended, if the incident began during that work and lasted beyond it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overran: Option<WallTime>,
@@ -145,6 +148,7 @@ impl Incident {
             closing: ReportCounts::default(),
             is_planned: false,
             is_behind_uplink: false,
+            is_only_monitoring: false,
             overran: None,
             recovered: None,
             causes: Vec::new(),

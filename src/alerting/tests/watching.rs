@@ -981,6 +981,25 @@ fn the_survivor_of_two_nodes_reports_the_lost_quorum_once_and_later_its_duration
 
 /// M10
 #[test]
+fn a_master_that_stays_but_cannot_write_is_reported_once_unless_it_soon_recovers() {
+    let mut world = settled(watching::config(3, 0));
+    world.is_master_unwritable = true;
+    assert_eq!(world.notices_during(25), NOTHING);
+    world.is_master_unwritable = false;
+    assert_eq!(world.notices_during(300), NOTHING);
+
+    world.is_master_unwritable = true;
+    assert_eq!(world.notices_during(60), ["quorum at n0 down"]);
+    assert!(world.last_reason().starts_with("n0 cannot write to its disk"));
+    assert_eq!(world.notices_during(300), NOTHING);
+
+    world.is_master_unwritable = false;
+    assert_eq!(world.notices_during(30), ["quorum at n0 up"]);
+    assert!(world.last_reason().starts_with("a voter could not write"));
+}
+
+/// M10
+#[test]
 fn a_quorum_lost_only_through_clean_stops_is_reported_after_the_reboot_delay() {
     shows(&[MonitorRule::CleanStop], || {
         for stopped in [0, 1] {

@@ -44,7 +44,7 @@ pub(super) const HISTORY: CommandSpec = CommandSpec {
     ],
     about: "Prints who was master and when, as this node saw it, the newest last: why each\n\
             mastership ended, and when there was no master or this daemon was not running.\n\
-            `quorate explain` explains the reasons. ~ marks a duration whose start or end\n\
+            `quorate explain` explains the codes. ~ marks a duration whose start or end\n\
             this node did not see: a master crashed, or this daemon did. The history\n\
             is in history.log and history.log.1 in the state directory, 256 KiB each, and\n\
             is read from there if the daemon is not running.\n\
@@ -150,7 +150,8 @@ fn request_history(paths: &Paths) -> Result<StoredHistory, ClientError> {
     Ok(StoredHistory { log: EventLog { events, unreadable: end.unreadable }, end: Some(end) })
 }
 
-/// Renders the periods as a table that is 80 columns wide. `node` is the node that observed them.
+/// Renders the periods as a table, which is 80 columns wide unless a cause is unusually long.
+/// `node` is the node that observed them.
 pub fn table(node: &str, periods: &[ReignReport], style: Style) -> String {
     let head = format!("who was master, as {node} saw it; times are UTC\n");
     let titles = row(style, ["FROM", "LASTED", "MASTER", "TERM", "ENDED"]);
@@ -171,7 +172,8 @@ fn line(period: &ReignReport, style: Style) -> String {
         _ => ("no master", Some(Tone::Warn)),
     };
     let term = period.term.map_or(String::new(), |term| term.to_string());
-    let ended = period.ended.as_deref().unwrap_or("ongoing");
+    let cause = period.cause.as_ref().map(|cause| &cause.message);
+    let ended = cause.or(period.ended.as_ref()).map_or("ongoing", String::as_str);
 
     let text = row(style, [&from, &lasted, who, &term, ended]);
     match (tone, &period.loss) {

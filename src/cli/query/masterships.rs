@@ -215,6 +215,11 @@ impl MastershipBuilder {
         let Some(change) = &event.change else { return };
         let at = self.instant(&event.time, event.uptime_ms);
         let reason = event.reason.as_deref().unwrap_or(&event.code);
+        if let Some(period) = self.periods.last_mut()
+            && period.report.master == change.from
+        {
+            period.report.cause.clone_from(&change.cause);
+        }
 
         // `silent_ms` is set if the previous master stopped responding. End that master's period at
         // the moment when it was last seen. The time after that is a period without a master.
@@ -288,6 +293,7 @@ impl MastershipBuilder {
         // which only record the daemon's downtime and restart.
         report.until = None;
         report.ended = None;
+        report.cause = None;
         report.exact = true;
         self.periods.truncate(index + 1);
         self.is_open = true;
@@ -307,6 +313,7 @@ impl MastershipBuilder {
             exact: true,
             began: began.to_owned(),
             ended: None,
+            cause: None,
             loss: None,
         };
         self.periods.push(Period { report, start: at });

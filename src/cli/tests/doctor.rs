@@ -12,6 +12,7 @@ use quorate_cli::terminal::style::Style;
 use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate_protocol::types::NodeId;
 use quorate_settings::node::NodeSettings;
+use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_wire::codes::Code;
 use quorate_wire::control::{
@@ -157,6 +158,16 @@ fn low_space_is_one_finding_whether_or_not_the_daemon_has_noticed_it() {
     assert_eq!(found_with((64 << 20) - 1, None, None), low);
     assert_eq!(found_with(1 << 40, Some(99), None), low);
     assert_eq!(found_with(0, None, Some(RoomReport { refusal: None, ..full_disk() })), low);
+}
+
+#[test]
+fn a_lack_of_file_descriptors_gets_its_own_advice() {
+    let error = rustix::io::Errno::MFILE.into();
+    let refusal = Some(Failure::of_system(Exit::InputOutput, "cannot write", &error).message);
+    let room = RoomReport { scarcity: None, refusal, ..full_disk() };
+    let status = assessed(StatusReport { room: Some(room), ..report().status });
+    let finding = status.findings.iter().find(|it| it.code.as_str() == "disk-bad").unwrap();
+    assert_eq!(finding.advice, "on bravo, raise the limit of open files (ulimit -n)");
 }
 
 #[test]

@@ -31,6 +31,7 @@ fn change(uptime_ms: u64, from: Option<&str>, to: Option<(&str, u64)>, why: &str
         to: to.map(|(master, _)| master.to_owned()),
         term: to.map_or(1, |(_, term)| term),
         silent_ms: None,
+        cause: None,
     };
 
     let reason = Some(why.to_owned());

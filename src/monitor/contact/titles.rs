@@ -111,7 +111,8 @@ fn is_about_quorum(notice: &Notice) -> bool {
 fn lack_of_master(notices: &[&Notice]) -> Option<String> {
     let incident = &notices.iter().find(|it| is_about_quorum(it))?.incident;
     let Subject::Quorum(node) = &incident.subject else { return None };
-    (incident.ended.is_none() && incident.title.is_some()).then(|| format!("{node} has no master"))
+    let is_vacancy = incident.title.is_some() && !incident.is_only_monitoring;
+    (incident.ended.is_none() && is_vacancy).then(|| format!("{node} has no master"))
 }
 
 /// Describes a `group` of notices that share a verb, either by name ("shop, db down") or by count

@@ -170,6 +170,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
         lease_owner: lease_owner.map(name),
+        unwritable_voter: status.unwritable_voter.as_ref().map(name),
         loss: status.loss,
         unsupported: UnsupportedFeatures {
             cluster_incidents: level < FeatureLevel::RECORDS,

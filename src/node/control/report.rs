@@ -211,8 +211,6 @@ fn reason(status: &Status) -> String {
         return match end {
             TermEnd::Silent => format!("{id} stopped responding"),
             TermEnd::Crashed => format!("the daemon of {id} crashed"),
-            TermEnd::ByHand => format!("handed over by {id}: requested by an operator"),
-            TermEnd::Failback => format!("handed over by {id}: failback"),
             TermEnd::Released => format!("{id} gave up mastership"),
             TermEnd::Stopped(why) => format!("{id} gave up mastership: {why}"),
         };

@@ -18,13 +18,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
-use quorate_protocol::effects::{ComparedPosition, ElectionTiming, Event};
+use quorate_protocol::effects::{ChangeReason, ComparedPosition, ElectionTiming, Event};
 use quorate_protocol::message::VoteRefusal;
 use quorate_protocol::outlook::MasterPosition;
+use quorate_protocol::status::TermEnd;
 use quorate_protocol::types::{NodeId, Term};
 use quorate_settings::names;
 use quorate_wire::codes::{self, Code, Severity};
-use quorate_wire::control::{ChangeReport, ComparedReport, EventReport, SCHEMA};
+use quorate_wire::control::{CauseReport, ChangeReport, ComparedReport, EventReport, SCHEMA};
 
 use crate::events::history::History;
 
@@ -73,12 +74,15 @@ pub(crate) struct Stamp {
 
 /// Returns the details of a `MasterChanged` event, or `None` for any other event.
 fn change(event: &Event) -> Option<Box<ChangeReport>> {
-    let Event::MasterChanged { from, to, term, silent_for, .. } = event else { return None };
+    let Event::MasterChanged { from, to, term, silent_for, end, .. } = event else { return None };
 
     let from = from.as_ref().map(NodeId::to_string);
     let to = to.as_ref().map(NodeId::to_string);
     let silent_ms = silent_for.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
-    Some(Box::new(ChangeReport { from, to, term: term.0, silent_ms }))
+    let cause = end
+        .as_ref()
+        .map(|end| CauseReport { code: codes::of_end(end).to_string(), message: end.to_string() });
+    Some(Box::new(ChangeReport { from, to, term: term.0, silent_ms, cause }))
 }
 
 /// For a failed election, returns why each voter did not grant its vote: the code of its refusal,
@@ -136,7 +140,7 @@ pub fn describe(event: &Event) -> DaemonEvent {
             Code::StopConfirmed,
             format!("everything that ran as master in term {term} has stopped"),
         ),
-        Event::MasterChanged { from, to, term, reason, .. } => {
+        Event::MasterChanged { from, to, term, reason, end, .. } => {
             let now = to.as_ref().map_or_else(
                 || "there is no master".to_owned(),
                 |to| format!("{to} is now master"),
@@ -145,7 +149,11 @@ pub fn describe(event: &Event) -> DaemonEvent {
                 Some(previous) if from != to => format!(", previously {previous}"),
                 Some(_) | None => String::new(),
             };
-            new(Code::MasterChanged, format!("{now}{before} (term {term}): {reason}"))
+            let cause = match (reason, end) {
+                (ChangeReason::Released, Some(TermEnd::Stopped(cause))) => format!(" ({cause})"),
+                (_, _) => String::new(),
+            };
+            new(Code::MasterChanged, format!("{now}{before} (term {term}): {reason}{cause}"))
                 .with_reason(codes::of_change(reason))
         }
         Event::QuorumChanged { has_quorum: true, have, need } => new(

@@ -15,14 +15,18 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::data::durable::{Document, Durable};
 use crate::data::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
 use crate::data::outlook::{KnownLoss, MasterPosition};
+use crate::data::status::TermEnd;
 use crate::data::types::{Moment, NodeId, Position, RequestId, Term, Words};
 use crate::data::undo::{ExitScope, UndoReport};
 
 pub use crate::data::alarm::Alarm;
 pub use crate::data::edit::{EditOutcome, Rejection};
+pub use crate::data::end_cause::EndCause;
 pub use crate::data::fitness::Fitness;
 
 /// An input to a node's state machine.
@@ -363,6 +367,8 @@ pub enum Event {
         /// The time since the previous master was last seen active. Set only if that master stopped
         /// responding or crashed.
         silent_for: Option<Duration>,
+        /// How the mastership of `from` has ended.
+        end: Option<TermEnd>,
     },
     /// A majority of the voters has become reachable or unreachable from this node.
     QuorumChanged {
@@ -428,7 +434,8 @@ pub struct ElectionTiming {
 }
 
 /// Why a master stops.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum StopReason {
     /// The lease expired, because too few voters replied to heartbeats.
     LeaseRanOut,

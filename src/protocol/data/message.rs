@@ -17,7 +17,7 @@
 //! | `Vote` | a candidate, once its term and own vote are durable | every other voter | `VoteReply` |
 //! | `Append` | the master | each node that lacks the document | `AppendAck` |
 //! | `Fetch` | a node that knows of a newer document | a node that has it | `Offer` |
-//! | `Release` | a master (or its restarted daemon), once its programs are dead | every voter | nothing |
+//! | `Release` | a master (or its restarted daemon), once its programs are dead | every peer | nothing |
 //! | `TimeoutNow` | a master that has released its term | its successor | the successor's `Vote` |
 //! | `Handover` | a node that received an operator's request | the master | `HandoverReply` |
 //! | `Edit` | a node that received an operator's request | the master | `EditReply`, once it is decided |
@@ -31,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::data::durable::Document;
 use crate::data::edit::{Edit, EditReply};
 use crate::data::encoding;
+use crate::data::end_cause::{self, EndCause};
 use crate::data::outlook::Outlook;
 use crate::data::types::{Hash, Moment, NodeId, Nonce, Position, StorageId, Term};
 use crate::data::undo::{ReleasedTerm, UndoReport};
@@ -408,6 +409,10 @@ pub struct Release {
     /// not cleaned up (R224).
     #[serde(default, rename = "forced", skip_serializing_if = "encoding::is_false")]
     pub is_forced: bool,
+    /// Why the master has stopped.
+    #[serde(default, deserialize_with = "end_cause::if_known")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<EndCause>,
 }
 
 impl Release {
@@ -431,6 +436,10 @@ pub struct Released {
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
+    /// Why the master has stopped.
+    #[serde(default, deserialize_with = "end_cause::if_known")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<EndCause>,
 }
 
 /// An operator's request to move mastership, forwarded to the master.

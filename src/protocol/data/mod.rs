@@ -17,3 +17,4 @@ pub mod alarm;
 pub mod effects;
 pub mod status;
 pub mod encoding;
+pub(crate) mod end_cause;

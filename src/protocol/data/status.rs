@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use crate::data::effects::{Fitness, StopReason};
+use crate::data::effects::{ChangeReason, EndCause, Fitness, StopReason};
 use crate::data::fitness::Suitability;
 use crate::data::membership::{MemberRole, Policy, Unheard};
 use crate::data::outlook::{KnownLoss, NextStep, PendingFailback};
@@ -59,21 +59,28 @@ pub struct Predecessor {
     pub end: TermEnd,
 }
 
-/// How a mastership ended, as seen by another node.
+/// How a mastership ended, as far as this node knows.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum TermEnd {
     /// The master stopped responding, so the voters' promises to it expired.
     Silent,
     /// The master's daemon crashed, and was restarted.
     Crashed,
-    /// An operator moved mastership.
-    ByHand,
-    /// The master handed over to a preferred node that had returned.
-    Failback,
-    /// The master gave up mastership for another reason.
+    /// The master gave up mastership, and this node has not learned why.
     Released,
-    /// This node was the master itself, and stopped for the given reason.
-    Stopped(StopReason),
+    /// The master stopped for the given cause.
+    Stopped(EndCause),
+}
+
+impl fmt::Display for TermEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Silent => f.write_str("it stopped responding"),
+            Self::Crashed => f.write_str("its daemon crashed"),
+            Self::Released => ChangeReason::Released.fmt(f),
+            Self::Stopped(cause) => cause.fmt(f),
+        }
+    }
 }
 
 /// A peer, as seen by this node.
@@ -178,7 +185,7 @@ pub struct Status {
     /// The time since `master` last changed.
     pub since: Duration,
     /// How this node learned of the current master, or that there is none.
-    pub reason: Option<crate::data::effects::ChangeReason>,
+    pub reason: Option<ChangeReason>,
     /// The previous master, if this node saw one.
     pub predecessor: Option<Predecessor>,
     /// How many changes of master this node saw, including those to no master.
@@ -210,6 +217,9 @@ pub struct Status {
     /// The master, if it is in a planned stop. It is then stopping its programs and hooks, but
     /// still renews its lease (R83).
     pub stopping_master: Option<NodeId>,
+    /// A voter that cannot write to its disk, if the lease owner can therefore commit nothing. The
+    /// owner then sends no alerts (M10).
+    pub unwritable_voter: Option<NodeId>,
     /// The health of this node, and the freshness of its data.
     pub fitness: Fitness,
     /// Whether a hook or a program kept failing when this node was last master (R41).

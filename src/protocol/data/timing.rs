@@ -30,6 +30,10 @@ use core::time::Duration;
 /// outage. If `timing.stop` is longer than this, they get `timing.stop` (R178).
 pub(crate) const FAULT_STOP_MAX: Duration = Duration::from_secs(5);
 
+/// How long a master that cannot write to its disk may keep the lease in order to stop. No node can
+/// send alerts meanwhile (R179).
+pub(crate) const UNWRITABLE_STOP_MAX: Duration = Duration::from_secs(30);
+
 /// Parts per million.
 const MILLION: u64 = 1_000_000;
 /// The time that is subtracted from every lease, to allow for rounding and for the delay between

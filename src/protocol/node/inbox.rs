@@ -313,10 +313,10 @@ impl Node {
     /// successor passes this statement on in its vote request. The statement is ignored unless its
     /// term is below the candidate's term, and at most this node's term.
     fn note_relayed_release(&mut self, now: Moment, request: &VoteRequest) {
-        let Some(Released { master, term, is_undone }) = &request.release else { return };
+        let Some(Released { master, term, is_undone, cause }) = &request.release else { return };
         if self.state.knows(master) && *term < request.term && *term <= self.state.term() {
             let released = ReleasedTerm { term: *term, is_undone: *is_undone };
-            self.state.record_release(master, released, now);
+            self.state.record_release(master, released, cause.as_ref(), now);
         }
     }
 
@@ -440,7 +440,7 @@ impl Node {
         if !self.state.has_released(from, release.term) {
             self.state.sampler.note_release();
         }
-        self.state.record_release(from, release.released(), now);
+        self.state.record_release(from, release.released(), release.cause.as_ref(), now);
 
         // If the master has chosen a successor, let that node run for election first.
         if let Role::Follower(follower) = &mut self.role {
@@ -456,7 +456,7 @@ impl Node {
     /// (R37, R39).
     fn on_timeout_now(&mut self, now: Moment, from: &NodeId, release: &Release) {
         let term = release.term;
-        self.state.record_release(from, release.released(), now);
+        self.state.record_release(from, release.released(), release.cause.as_ref(), now);
 
         // Accept the request only from the master of the current term, and only once (R39). `keeps`
         // is always true outside of mutation tests.
@@ -480,7 +480,12 @@ impl Node {
         self.state.forced_term = if release.is_forced { term.next() } else { None };
 
         // The vote requests relay the release to the voters. See `note_relayed_release`.
-        let relayed = Released { master: from.clone(), term, is_undone: release.is_undone };
+        let relayed = Released {
+            master: from.clone(),
+            term,
+            is_undone: release.is_undone,
+            cause: release.cause.clone(),
+        };
         self.enter_role(Transition::Stand(Some(relayed)), now);
     }
 }

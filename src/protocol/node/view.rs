@@ -44,7 +44,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         }),
         since: now.held_since(node.cluster_view.since),
         reason: node.cluster_view.reason.clone(),
-        predecessor: node.cluster_view.predecessor(state),
+        predecessor: node.cluster_view.predecessor.clone(),
         changes: node.cluster_view.changes,
         acting_until,
         lease_left: node.lease_left(now),
@@ -63,6 +63,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         has_fence: state.undo.has_fence,
         is_forced: state.forced_term == Some(durable.term),
         stopping_master: node.stopping_master(now).cloned(),
+        unwritable_voter: unwritable_voter(node, now),
         fitness: state.fitness.clone(),
         has_given_up: state.has_given_up,
         has_failed_to_undo: state.has_failed_to_undo,
@@ -192,6 +193,32 @@ fn peer(state: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         is_clock_deviant: last_known.is_some_and(|peer| peer.is_clock_deviant()),
         clock: last_known.and_then(|peer| peer.clock_rate()),
     }
+}
+
+/// Returns a voter whose disk keeps the lease owner from committing: the owner itself, or a voter
+/// that it needs for a majority.
+fn unwritable_voter(node: &Node, now: Moment) -> Option<NodeId> {
+    let state = &node.state;
+    let owner = node.lease_owner(now)?;
+
+    let cannot_write = |voter: &&Member| {
+        if voter.id == state.me {
+            return !state.does_write_promptly(now) && !state.safety.activity.is_stopping();
+        }
+        // Apart from its disk, only a stop or a recent start keeps a voter from voting.
+        state
+            .heard(voter, now)
+            .is_some_and(|it| !it.presence.is_vote_ready && !it.presence.is_stopping)
+            && !state.has_restarted_since(&voter.id, now.before(state.dead_after()))
+    };
+    let unwritable: Vec<_> =
+        state.members().voters().filter(cannot_write).map(|it| &it.id).collect();
+
+    if unwritable.contains(&&owner) {
+        return Some(owner);
+    }
+    let writable = state.reachable_voter_count(now).saturating_sub(unwritable.len());
+    unwritable.first().filter(|_| writable < state.members().majority()).map(|id| (*id).clone())
 }
 
 /// Returns the cleanup state from a peer's last report. If the peer is still stopping the programs

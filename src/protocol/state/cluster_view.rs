@@ -10,7 +10,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::mem;
-use core::time::Duration;
 
 use crate::data::effects::{ChangeReason, Event, StopReason};
 use crate::data::fitness::Unfitness;
@@ -37,20 +36,6 @@ struct OneWayLink {
     is_reported: bool,
 }
 
-/// The most recent mastership that has ended.
-#[derive(Clone, Debug)]
-struct EndedMastership {
-    id: NodeId,
-    term: Term,
-    /// Why the mastership has ended.
-    why: ChangeReason,
-    /// The preferred node to which the master was about to fail back, if any.
-    failback_to: Option<NodeId>,
-    /// Whether the master's daemon had already restarted when this node saw the mastership end. If
-    /// so, the old daemon had crashed, and any release of its term was sent by the new daemon.
-    has_restarted: bool,
-}
-
 /// This node's current view of the cluster, and what it remembers of the last change of master.
 ///
 /// `observe_master` compares `master` with the best evidence in every step, and writes these
@@ -60,7 +45,7 @@ struct EndedMastership {
 /// |---|---|
 /// | the same master, term and source | `last_seen` |
 /// | the same master, but another source or reported term | also `master`, `reason`, and `was_direct` if the old source was direct |
-/// | another master, no master, or a new term at first hand | all from `master` to `changes`; `was_direct` is cleared, and `ended` is kept if there was no master |
+/// | another master, no master, or a new term at first hand | all from `master` to `changes`; `was_direct` is cleared, and `predecessor` is kept if there was no master |
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterView {
     pub(crate) master: Option<ObservedMaster>,
@@ -76,11 +61,14 @@ pub(crate) struct ClusterView {
     was_direct: bool,
     /// The latest time at which the current master is known to have been active.
     last_seen: Moment,
-    ended: Option<EndedMastership>,
+    /// The most recent master whose term has ended.
+    pub(crate) predecessor: Option<Predecessor>,
     /// The number of changes of master that this process has seen.
     pub(crate) changes: u64,
     /// Whether a majority of the voters is reachable.
     pub(crate) has_quorum: bool,
+    /// Since when a majority has been missing without an event having been emitted.
+    short_of_quorum_since: Option<Moment>,
     /// The reachable peers, ordered by name.
     heard: Vec<NodeId>,
     /// The peers whose messages arrive here, but that do not receive this node's messages.
@@ -106,9 +94,10 @@ impl ClusterView {
             reason: None,
             was_direct: false,
             last_seen: now,
-            ended: None,
+            predecessor: None,
             changes: 0,
             has_quorum: false,
+            short_of_quorum_since: None,
             heard: Vec::new(),
             one_way_links: BTreeMap::new(),
             own_stop_reason: None,
@@ -207,6 +196,18 @@ impl ClusterView {
     /// Emits an event if this node has gained or lost its connection to a majority of the voters.
     fn observe_quorum(&mut self, state: &mut NodeState, now: Moment) {
         let has_quorum = state.is_majority_reachable(now);
+
+        // A majority is also missing for a moment if a node has just become a voter, and has not
+        // connected to this node yet. Give it `dead_after`, as a voter that falls silent has had.
+        let has_lost_peer = state.effects.events.iter().any(is_loss_of_peer);
+        if self.has_quorum && !has_quorum && !has_lost_peer {
+            let since = *self.short_of_quorum_since.get_or_insert(now);
+            if now.waited_since(since) < state.dead_after() {
+                return;
+            }
+        }
+        self.short_of_quorum_since = None;
+
         if has_quorum != self.has_quorum {
             self.has_quorum = has_quorum;
             let have = state.reachable_voter_count(now);
@@ -270,10 +271,16 @@ impl ClusterView {
 
         // Record how the old mastership ended before `self.since` and `self.last_seen` are
         // overwritten below.
-        self.note_ended(state, now);
+        let end = self.master.as_ref().map(|master| self.end_of(master, state, now));
+        if let (Some(id), Some(end)) = (old.clone(), end.clone()) {
+            self.predecessor = Some(Predecessor { id, end });
+        }
         let reason = self.reason_for(current, state);
         self.update_failback_delay(state, new.as_ref(), &reason, now);
-        let silent_for = self.silence(state, now);
+
+        // The failure of a master can have gone unnoticed for at most this long.
+        let is_unannounced = matches!(end, Some(TermEnd::Silent | TermEnd::Crashed));
+        let silent_for = is_unannounced.then(|| now.held_since(self.last_seen));
 
         let term = current.map_or(state.term(), |master| master.term);
         self.changes = self.changes.saturating_add(1);
@@ -283,68 +290,27 @@ impl ClusterView {
         self.reason = Some(reason.clone());
         self.changed_in = term;
 
-        state.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
+        state.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for, end });
     }
 
-    /// Records how the mastership of the currently known master has ended.
-    fn note_ended(&mut self, state: &NodeState, now: Moment) {
-        let Some(master) = &self.master else { return };
-
-        // If the former master is still reachable, assume that it has released its term instead of
-        // failing, even if no release message has arrived. That message may be late, or may have
-        // been sent to the voters only.
-        let is_reachable = state.peers.heard(&master.id, now, state.dead_after()).is_some()
-            && !has_lapsed(state, &master.id, now);
-        let mut why = self.reason_for(None, state);
-        if is_reachable && matches!(why, ChangeReason::PromiseExpired | ChangeReason::NoLongerTold)
-        {
-            why = ChangeReason::Released;
+    /// Returns how the mastership of `master`, the currently known master, has ended.
+    fn end_of(&self, master: &ObservedMaster, state: &NodeState, now: Moment) -> TermEnd {
+        if let Some(cause) = state.end_cause_of(master.term) {
+            return TermEnd::Stopped(cause.clone());
         }
 
-        // If the master was about to hand back to a preferred node (within one heartbeat), that may
-        // be why it stepped down. Remember that node.
-        let pending_failback = state.failback_by(&master.id, now);
-        let due_failback =
-            pending_failback.filter(|failback| failback.left <= state.timing().heartbeat());
-        let failback_to = due_failback.map(|failback| failback.to);
-
-        let has_restarted = state.has_restarted_since(&master.id, self.since);
-        let id = master.id.clone();
-        let term = master.term;
-        self.ended = Some(EndedMastership { id, term, why, failback_to, has_restarted });
-    }
-
-    /// If the outgoing master crashed or went silent, returns how long ago it was last seen. Its
-    /// failure can have gone unnoticed for at most that long.
-    ///
-    /// Returns `None` if the master stepped down in an orderly way, or if there was no master.
-    fn silence(&self, state: &NodeState, now: Moment) -> Option<Duration> {
-        self.master.as_ref()?;
-        let is_unannounced =
-            matches!(self.predecessor(state)?.end, TermEnd::Silent | TermEnd::Crashed);
-        is_unannounced.then(|| now.held_since(self.last_seen))
-    }
-
-    /// Returns the previous master, and how its mastership ended.
-    pub(crate) fn predecessor(&self, state: &NodeState) -> Option<Predecessor> {
-        let EndedMastership { id, term, why, failback_to, has_restarted } = self.ended.as_ref()?;
-        let master = self.master.as_ref().map(|master| &master.id);
-        let end = match why {
-            ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.clone()),
+        // If the former master is still reachable, assume that it has released its term instead of
+        // failing, even if no release message has arrived. That message may be late.
+        let is_reachable = state.peers.heard(&master.id, now, state.dead_after()).is_some()
+            && !has_lapsed(state, &master.id, now);
+        match self.reason_for(None, state) {
+            ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.into()),
+            why if why != ChangeReason::Released && !is_reachable => TermEnd::Silent,
             // A release from a restarted daemon means that the old daemon had crashed (R79).
-            ChangeReason::Released if *has_restarted => TermEnd::Crashed,
-            ChangeReason::Released if state.was_moved_from(*term) => TermEnd::ByHand,
-            ChangeReason::Released if master.is_some() && failback_to.as_ref() == master => {
-                TermEnd::Failback
-            }
-            ChangeReason::Released => TermEnd::Released,
-            ChangeReason::PromiseExpired
-            | ChangeReason::NoLongerTold
-            | ChangeReason::ElectedHere
-            | ChangeReason::Announced
-            | ChangeReason::ToldBy(_) => TermEnd::Silent,
-        };
-        Some(Predecessor { id: id.clone(), end })
+            _ if state.has_restarted_since(&master.id, self.since) => TermEnd::Crashed,
+            _ if state.is_suspended() => TermEnd::Stopped(StopReason::Suspended.into()),
+            _ => TermEnd::Released,
+        }
     }
 
     /// Updates the failback delays after a change of master. A preferred node has to wait longer
@@ -428,6 +394,10 @@ impl ClusterView {
             }
         }
     }
+}
+
+fn is_loss_of_peer(event: &Event) -> bool {
+    matches!(event, Event::PeerChanged { is_heard: false, .. })
 }
 
 /// Evidence that a node is master: its name, its term, and the source of that information.

@@ -54,8 +54,13 @@ impl NodeState {
         if let Some(term) = self.safety.crashed_in
             && term == self.term()
         {
-            let release =
-                Release { term, successor: None, is_undone: self.is_undone(), is_forced: false };
+            let release = Release {
+                term,
+                successor: None,
+                is_undone: self.is_undone(),
+                is_forced: false,
+                cause: None,
+            };
             self.send(to, Message::Release(release));
         }
     }

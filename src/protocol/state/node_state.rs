@@ -19,7 +19,7 @@ use core::mem;
 use core::time::Duration;
 
 use crate::data::durable::Durable;
-use crate::data::effects::{Alarm, Effects, Event, Fitness, StopReason};
+use crate::data::effects::{Alarm, Effects, EndCause, Event, Fitness, StopReason};
 use crate::data::membership::{Member, Membership};
 use crate::data::message::{Envelope, Message, PeerState};
 use crate::data::timing::Timing;
@@ -54,6 +54,7 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 /// | field | set when | cleared when |
 /// |---|---|---|
 /// | `pending_term` | a later term is seen while master processes run (`inbox`, `next_term`) | those processes have stopped (`activity`) |
+/// | `end_cause` | this master begins to stop (`planned_stop`, `caretaker`); a release arrives (`undo_tracking`) | never; it applies only to its term |
 /// | `hold_off` | a handover with a hold-off begins (`pending_handover`); restored at startup | the handover is cancelled (`planned_stop`); an operator ends it (`failback`); expiry does not clear it |
 /// | `failback_to` | a failback begins (`pending_handover`) | the next master is known (`cluster_view`) |
 /// | `handover_backoff` | a failed cleanup cancels an automatic handover, or older data cancels one for a standby (`planned_stop`) | this master releases its term (`planned_stop`); expiry does not clear it |
@@ -88,6 +89,10 @@ pub(crate) struct NodeState {
     pub(crate) pending_term: Option<Term>,
     /// Whether this node is shutting down. If so, it must not run for election.
     pub(crate) is_leaving: bool,
+    /// Why the master of the given term has stopped. This is the latest such cause that is known.
+    pub(crate) end_cause: Option<(Term, EndCause)>,
+    /// Until when the cleanup may be repeated after this node has cut its own stop short (R290).
+    pub(crate) repeats_cleanup_until: Option<Moment>,
     /// What this node tracks for an orderly exit, such as when it announced the exit.
     pub(crate) departure: Departure,
 
@@ -178,6 +183,8 @@ impl NodeState {
             forced_term: None,
             pending_term: None,
             is_leaving: false,
+            end_cause: None,
+            repeats_cleanup_until: None,
             departure: Departure::default(),
             fitness: Fitness::default(),
             placement: PlacementState::default(),
@@ -297,18 +304,19 @@ impl NodeState {
 
     /// Whether this node is in a condition to vote, apart from any promise that it has given.
     pub(crate) fn is_vote_ready(&self, now: Moment) -> bool {
-        self.is_storage_writable()
+        self.does_write_promptly(now)
             && self.own_vote().is_some()
             && self.quiet_left(now).is_none()
-            && !self.is_disk_slow(now)
             && !self.safety.activity.is_stopping()
             && !self.is_leaving
     }
 
-    /// Whether a disk write has been pending for so long that a vote might not be stored in time.
-    fn is_disk_slow(&self, now: Moment) -> bool {
+    /// Whether the disk accepts writes, and none has been pending for so long that a vote might not
+    /// be stored in time.
+    pub(crate) fn does_write_promptly(&self, now: Moment) -> bool {
         let limit = self.dead_after() / 2;
-        self.writing_since.is_some_and(|since| now.held_since(since) >= limit)
+        self.is_storage_writable()
+            && self.writing_since.is_none_or(|since| now.held_since(since) < limit)
     }
 
     /// Returns the state that is needed to decide on a vote request. `lease_left` is the remaining

@@ -3,9 +3,9 @@
 //! Cleaning up, called "undo" in the code, means running the `backup` hook and stopping the
 //! services.
 
-use crate::data::effects::Alarm;
+use crate::data::effects::{Alarm, EndCause};
 use crate::data::message::PeerState;
-use crate::data::types::{Moment, NodeId};
+use crate::data::types::{Moment, NodeId, Term};
 use crate::data::undo::{ExitScope, ReleasedTerm, UndoReport, UndoState};
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
@@ -38,6 +38,11 @@ impl NodeState {
         let Some(failed_at) = self.disk_failed_at else { return false };
         // There is nothing left to clean up.
         if self.undo.state == UndoState::Done && !self.safety.activity.is_stopping() {
+            return false;
+        }
+
+        // A cleanup that this node has interrupted has not had its usual time yet.
+        if self.repeats_cleanup_until.is_some_and(|until| !now.has_surely_reached(until)) {
             return false;
         }
 
@@ -79,8 +84,24 @@ impl NodeState {
         }
     }
 
+    /// Returns why the master of `term` has stopped, if this node knows.
+    pub(crate) fn end_cause_of(&self, term: Term) -> Option<&EndCause> {
+        self.end_cause.as_ref().filter(|(ended, _)| *ended == term).map(|(_, cause)| cause)
+    }
+
     /// Records that `master` has released a term. Raises an alarm if it did so without cleaning up.
-    pub(crate) fn record_release(&mut self, master: &NodeId, released: ReleasedTerm, now: Moment) {
+    pub(crate) fn record_release(
+        &mut self,
+        master: &NodeId,
+        released: ReleasedTerm,
+        cause: Option<&EndCause>,
+        now: Moment,
+    ) {
+        if let Some(cause) = cause
+            && self.end_cause.as_ref().is_none_or(|(term, _)| *term < released.term)
+        {
+            self.end_cause = Some((released.term, cause.clone()));
+        }
         if !released.is_undone && !self.has_released(master, released.term) {
             self.alarm(Alarm::NotUndone { node: master.clone(), term: released.term }, now);
         }

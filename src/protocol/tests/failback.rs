@@ -240,15 +240,16 @@ fn the_status_shows_how_the_previous_mastership_ended() {
     cluster.ask(A, transfer_to(B));
     cluster.await_master(B);
     cluster.run_for(SECOND);
-    assert_eq!(predecessor_at(&cluster, C), expected(A, TermEnd::ByHand));
-    assert_eq!(
-        predecessor_at(&cluster, A),
-        expected(A, TermEnd::Stopped(StopReason::TransferAsked))
-    );
+    let transfer = expected(A, TermEnd::Stopped(StopReason::TransferAsked.into()));
+    assert_eq!(predecessor_at(&cluster, A), transfer);
+    assert_eq!(predecessor_at(&cluster, C), transfer);
 
     cluster.await_master(A);
     cluster.run_for(SECOND);
-    assert_eq!(predecessor_at(&cluster, C), expected(B, TermEnd::Failback));
+    assert_eq!(
+        predecessor_at(&cluster, C),
+        expected(B, TermEnd::Stopped(StopReason::Failback.into()))
+    );
 
     cluster.crash(A);
     cluster.await_master(B);

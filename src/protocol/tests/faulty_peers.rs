@@ -95,12 +95,14 @@ fn forged_messages_from_a_peer_do_not_move_mastership() {
                 successor: None,
                 is_undone: true,
                 is_forced: false,
+                cause: None,
             }),
             Message::TimeoutNow(Release {
                 term: Term(1),
                 successor: Some(configs::name(to)),
                 is_undone: true,
                 is_forced: false,
+                cause: None,
             }),
         ] {
             cluster.deliver(to, B, message);
@@ -187,7 +189,12 @@ fn a_forged_release_does_not_end_the_promise_to_the_master() {
         hash: None,
         storage: configs::storage(B),
         nonce: Nonce(7),
-        release: Some(Released { master: configs::name(A), term: Term(u64::MAX), is_undone: true }),
+        release: Some(Released {
+            master: configs::name(A),
+            term: Term(u64::MAX),
+            is_undone: true,
+            cause: None,
+        }),
         freshness: None,
         is_forced: false,
     };

@@ -310,8 +310,13 @@ fn a_repeated_timeout_now_message_for_an_ended_term_is_ignored() {
 
     // `TimeoutNow` asks a successor to run for election at once. Send a stale one, from the term
     // that has already ended.
-    let again =
-        Release { term, successor: Some(configs::name(C)), is_undone: true, is_forced: false };
+    let again = Release {
+        term,
+        successor: Some(configs::name(C)),
+        is_undone: true,
+        is_forced: false,
+        cause: None,
+    };
     cluster.deliver(C, A, Message::TimeoutNow(again));
     cluster.assert_only_acting(B, Duration::from_secs(5));
     assert_eq!(cluster.term(B), after);

@@ -15,6 +15,7 @@ mod disks;
 mod documents;
 mod duplicate_detector;
 mod elections;
+mod end_causes;
 mod failback;
 pub(crate) mod failed_runs;
 mod failover;
@@ -49,6 +50,7 @@ pub(crate) mod test_cluster;
 mod topologies;
 mod transcripts;
 pub(crate) mod undoing;
+mod unwritable_master;
 mod votes;
 
 /// Returns `long` if the variable `LONG_RUNS` is set, as in `.ci/run lab`. A plain `cargo test` gets

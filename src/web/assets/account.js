@@ -3,7 +3,7 @@
 import { sentence, span } from './format.js';
 
 /** Why a mastership ends on purpose. */
-const PLANNED = /^(released|ended-(transfer|failback|step-down|leaving|standby))$/;
+const PLANNED = /^(released|ended-(transfer|failback|step-down|leaving|runner-leaving|standby|suspended))$/;
 /** Events that are told as they are, beside all warnings and alarms, with the state of their mark. */
 const TOLD = {
   'check-up': 'up', 'service-started': 'up', 'storage-writable': 'up', 'node-isolated-over': 'up',
@@ -14,19 +14,23 @@ const TOLD = {
   'key-changed': 'maintenance', 'health-changed': 'partly',
 };
 
+/** Why the mastership that `event` ends has ended, in the words of `quorate history`. */
+const causeOf = ({ change: { cause } }) => cause ? ` (${cause.message})` : '';
+
 /** The entry for a new master. `last` is the one before, and `gap` the event that ended its term. */
-function succession({ time, change: { to } }, { last, gap, wasCutOff }, status) {
-  if (!last || !gap) return ['up', `${to} is master`];
-  const gapMs = Date.parse(time) - Date.parse(gap.time);
+function succession(event, { last, gap, wasCutOff }, status) {
+  const { time, change: { to } } = event;
+  if (!last || !gap) return ['up', `${to} is master${causeOf(event) && `, after ${event.change.from}${causeOf(event)}`}`];
+  const gapMs = Date.parse(time) - Date.parse(gap.time), { cause } = gap.change, why = causeOf(gap);
   // The others may have had a master all along.
   if (wasCutOff) return ['up', `${to} is master; this node knew of none for ${span(gapMs)}`];
-  if (last === to) return ['partly', `${to} is master again, after ${span(gapMs)} without one`];
-  if (PLANNED.test(gap.reason) && gapMs < status.dead_after_ms) {
-    return ['maintenance', `${last} handed over to ${to}, with ${span(gapMs)} between their terms`];
+  if (last === to) return ['partly', `${to} is master again, after ${span(gapMs)} without one${why}`];
+  if (PLANNED.test(cause?.code ?? gap.reason) && gapMs < status.dead_after_ms) {
+    return ['maintenance', `${last} handed over to ${to}${why}, with ${span(gapMs)} between their terms`];
   }
   // A promise expires this long after the last heartbeat of the master.
   const took = gap.reason === 'promise-expired' ? `about ${span(gapMs + status.promise_ms)}` : span(gapMs);
-  return ['partly', `Failover from ${last} to ${to}, which took ${took}`];
+  return ['partly', `${PLANNED.test(cause?.code) ? 'Handover' : 'Failover'} from ${last} to ${to}${why}, which took ${took}`];
 }
 
 /** The [state, text] of an event; nothing if it is only a detail. `seen` is what came before. */
@@ -111,7 +115,7 @@ export function account({ events, link_events = [] }, status) {
     foldCrashLoop(entries);
   }
   if (seen.gap && !seen.hasStopped) {
-    entries.push({ time: seen.gap.time, state: 'down', text: `${seen.last} is no longer master, and this node knows of no other`, details });
+    entries.push({ time: seen.gap.time, state: 'down', text: `${seen.last} is no longer master${causeOf(seen.gap)}, and this node knows of no other`, details });
   } else {
     entries.at(-1)?.details.push(...details);
   }

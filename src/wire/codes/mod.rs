@@ -11,6 +11,7 @@ use std::fmt;
 use quorate_protocol::effects::{Alarm, ChangeReason, ClockFault, Rejection, StopReason};
 use quorate_protocol::membership::ChangeRefusal;
 use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
+use quorate_protocol::status::TermEnd;
 use serde::{Serialize, Serializer};
 
 use crate::words::EventLevel;
@@ -186,6 +187,16 @@ pub fn of_stop(reason: &StopReason) -> Code {
         StopReason::NeverActivated => Code::EndedNeverActivated,
         StopReason::ActivityEnded => Code::EndedByItself,
         StopReason::Superseded { .. } => Code::EndedSuperseded,
+    }
+}
+
+/// Returns the code for the way in which a mastership has ended.
+pub fn of_end(end: &TermEnd) -> Code {
+    match end {
+        TermEnd::Silent => Code::PromiseExpired,
+        TermEnd::Crashed => Code::EndedDaemonLost,
+        TermEnd::Released => Code::Released,
+        TermEnd::Stopped(cause) => of_stop(&cause.reason),
     }
 }
 

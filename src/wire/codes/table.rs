@@ -364,10 +364,11 @@ codes! {
              acknowledges anything.",
             "Repair the disk, then restart its daemon.";
         AlarmStorageRefused = "alarm-storage-refused" [alarm]:
-            "The disk refuses writes: it is full, over quota or read-only. The existing state is \
-             intact. This node does not vote until it can record votes again; a master keeps \
-             mastership if no other node can take over.",
-            "Free up space, or remount it writable. The node then recovers without a restart.";
+            "The disk refuses writes: it is full, over quota or read-only, or the daemon lacks \
+             file descriptors or memory. The existing state is intact. This node does not vote \
+             until it can record votes again; a master keeps mastership if no other node can take \
+             over.",
+            "quorate status on that node says what to do. The node recovers without a restart.";
         AlarmTwoMasters = "alarm-two-masters" [alarm]:
             "Two nodes claim the same term, which cannot happen with intact state: a state \
              directory was copied or restored, or lost its votes.",
@@ -430,33 +431,33 @@ codes! {
             "The preferred node is back, and its failback delay has passed.",
             NOTHING;
         EndedStepDown = "ended-step-down":
-            "An operator asked this node to step down.",
+            "An operator asked the master to step down.",
             NOTHING;
         EndedLeaving = "ended-leaving":
-            "This node's daemon was asked to stop.",
+            "The master's daemon was asked to stop.",
             NOTHING;
         EndedRunnerLeaving = "ended-runner-leaving":
-            "This node's service runner was asked to stop, and another node was ready to take \
+            "The master's service runner was asked to stop, and another node was ready to take \
              over.",
             "Nothing, if the machine shuts down or is upgraded. Otherwise start the service \
              quorate-services again.";
         EndedStorageFailed = "ended-storage-failed":
-            "This node's disk failed or was full, and another node can write.",
+            "The master's disk failed or was full, and another node can write.",
             "Free up space, or repair the disk; quorate status on that node shows which.";
         EndedWithdrawn = "ended-withdrawn":
             "Another cluster has replaced this one, or this node's disk was rolled back. The node \
              did not hand over.",
             "Run quorate status on that node: it shows the cause, and what to do.";
         EndedStalledStorage = "ended-stalled-storage":
-            "A write to this node's disk was stuck, and another node was ready to take over.",
+            "A write to the master's disk was stuck, and another node was ready to take over.",
             "Check that disk and the system log. The node does not run for election again for a \
              minute.";
         EndedUnhealthy = "ended-unhealthy":
             "The health command in node.yaml or a service failed, and an eligible node was ready \
              to take over.",
-            "quorate status on this node shows what failed, and its last output.";
+            "quorate status on that node shows what failed, and its last output.";
         EndedStandby = "ended-standby":
-            "cluster.yaml puts this node on standby, and another node was ready to take over.",
+            "cluster.yaml puts the master on standby, and another node was ready to take over.",
             "Nothing, if that was intended; quorate show lists who set `standby` and until when.";
         EndedForHolder = "ended-for-holder":
             "This node won an election, but a former master could not clean up. That node leads \
@@ -471,10 +472,10 @@ codes! {
             "Nothing, if that was intended; quorate maintenance off ends it.";
         EndedHookFailed = "ended-hook-failed":
             "The master hook failed and `on_fail` is step-down.",
-            "See the lines `hook master:` in this node's log, and fix what the hook starts.";
+            "See the lines `hook master:` in that node's log, and fix what the hook starts.";
         EndedProgramFailed = "ended-program-failed":
             "The program under quorate run --restart exited within seconds, five times in a row.",
-            "Check its own log on this node; quorate online NODE makes that node eligible again at \
+            "Check its own log on that node; quorate online NODE makes the node eligible again at \
              once.";
         EndedGuardLost = "ended-guard-lost":
             "The supervisor of hooks, which stops what runs as master when time is up, was killed.",
@@ -488,7 +489,7 @@ codes! {
             "The program that ran as master ended, and mastership with it.",
             "Check the program's log for the reason.";
         EndedDaemonLost = "ended-daemon-lost":
-            "This node's daemon was killed, crashed or lost its machine, or it does not respond.",
+            "The master's daemon was killed, crashed or lost its machine, or it does not respond.",
             "Check its log and the kernel's. Another node's history shows what followed.";
         EndedSuperseded = "ended-superseded":
             "There is a master with a later term.",

@@ -96,7 +96,7 @@ fn damaged_messages_never_panic_and_a_truncated_json_line_is_rejected() {
 
 #[test]
 fn names_that_differ_in_the_source_keep_their_spelling_on_the_wire() {
-    let released = Released { master: id("a"), term: Term(4), is_undone: true };
+    let released = Released { master: id("a"), term: Term(4), is_undone: true, cause: None };
     assert_eq!(serde_json::to_value(released).unwrap()["holder"], "a");
 
     let refusal = VoteRefusal::LeaseOwner { remaining: Duration::from_nanos(7) };
@@ -112,6 +112,14 @@ fn unknown_fields_are_skipped_and_unknown_messages_refused() {
 
     let outcome = read_text(r#"{"gossip":{}}"#);
     assert!(matches!(outcome, Err(WireError::Unknown { kind, .. }) if kind == "gossip"));
+}
+
+/// R37
+#[test]
+fn a_release_with_an_unknown_cause_is_still_a_release() {
+    let message = read_text(r#"{"release":{"term":4,"cause":{"reason":"overheated"}}}"#);
+    let Ok(Message::Release(release)) = message else { panic!("{message:?}") };
+    assert_eq!((release.term, release.cause), (Term(4), None));
 }
 
 /// R175

@@ -72,7 +72,7 @@ fn a_history_survives_kills_and_restarts_and_shows_who_was_master_for_how_long()
     // Without a running daemon, the command reads the history file.
     let offline = cluster.node(&bystander).ask(&["history"]);
     assert!(offline.stderr.contains("history.log"), "{}", offline.stderr);
-    assert!(offline.printed().contains("promise-expired"));
+    assert!(offline.printed().contains("it stopped responding"));
 
     // The history survives the crash.
     cluster.node(&bystander).start();
@@ -96,6 +96,25 @@ fn a_clean_shutdown_is_recorded_in_the_history() {
     assert_eq!(codes.first(), Some(&"daemon-started"), "{codes:?}");
     assert_eq!(codes.last(), Some(&"daemon-stopped"), "{codes:?}");
     assert!(codes.contains(&"elected") && codes.contains(&"demoted"), "{codes:?}");
+}
+
+/// R37
+#[test]
+fn every_node_says_that_a_transfer_has_moved_mastership() {
+    let mut cluster = Cluster::of(3);
+    let (master, _) = cluster.await_settled();
+    cluster.node(&master).ask(&["transfer"]).printed();
+    cluster.await_settled();
+
+    for node in &cluster.nodes {
+        let periods: Vec<ReignReport> = history(node, &[]);
+        let causes = periods.iter().filter_map(|period| period.cause.as_ref());
+        assert!(
+            causes.map(|cause| &cause.code).any(|code| code == "ended-transfer"),
+            "{periods:?}"
+        );
+        assert!(node.ask(&["history"]).printed().contains(" transfer\n"));
+    }
 }
 
 /// F58

@@ -42,7 +42,12 @@ pub(crate) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) 
 
     // Describe the incident by how long the cluster really had no master.
     let downtime = record.watch.vacant_within(incident.since, ended);
-    if downtime.is_zero() {
+    if incident.is_only_monitoring {
+        let span = in_words(ended.since(incident.since));
+        incident.title = Some(format!("monitoring works again after {span}").into());
+        incident.reason =
+            "a voter could not write to its disk, so the master sent no alerts".into();
+    } else if downtime.is_zero() {
         incident.title = None;
         incident.reason = "the other nodes kept a quorum; monitoring continued".into();
     } else {
@@ -64,7 +69,7 @@ pub(crate) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) 
     });
     incident.recipients.retain(|recipient| {
         let is_covered = others.clone().any(|other| other.recipient(&recipient.contact).is_some());
-        let is_news = !downtime.is_zero() && !is_covered;
+        let is_news = (incident.is_only_monitoring || !downtime.is_zero()) && !is_covered;
         recipient.told.is_some() || is_news
     });
 

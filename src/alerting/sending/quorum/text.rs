@@ -11,6 +11,7 @@ pub(super) fn describe(incident: &mut Incident, roster: &Roster) {
     incident.title = Some(text.title.into());
     incident.reason = text.reason.into();
     incident.advice = Some(text.advice.into());
+    incident.is_only_monitoring = roster.unwritable_voter.is_some();
     incident.seen_by = side(roster).cloned().collect();
     incident.seen_by.sort();
 }
@@ -22,12 +23,20 @@ struct AlertText {
     advice: String,
 }
 
-/// Returns the texts that describe why this node has no master: either no election has succeeded,
-/// or too few voters are connected.
+/// Returns the texts that describe why no master sends alerts: a voter cannot write, no election
+/// has succeeded, or too few voters are connected.
 fn alert_text(roster: &Roster) -> AlertText {
     let node = &roster.node;
     let total = roster.voters.len() + 1;
     let connected = side(roster).count();
+
+    if let Some(voter) = &roster.unwritable_voter {
+        return AlertText {
+            title: format!("monitoring has stopped, because {voter} cannot write"),
+            reason: format!("{voter} cannot write to its disk, so the master sends no other alert"),
+            advice: format!("run quorate status on {voter}"),
+        };
+    }
 
     if connected * 2 > total {
         return AlertText {

@@ -74,6 +74,8 @@ pub(crate) struct WatchedWorld {
     pub(crate) elects_from: u64,
     /// Whether the elected node is a caretaker, which holds the lease but runs no services.
     pub(crate) has_caretaker: bool,
+    /// Whether the master reports that it cannot write to its disk.
+    pub(crate) is_master_unwritable: bool,
     /// How many of the delivered messages in `World::arrivals` have already been scanned for
     /// notices to add to `received_notices`.
     arrivals_seen: usize,
@@ -113,6 +115,7 @@ impl WatchedWorld {
             received_notices: Vec::new(),
             elects_from: 0,
             has_caretaker: false,
+            is_master_unwritable: false,
             arrivals_seen: 0,
         }
     }
@@ -235,6 +238,7 @@ impl WatchedWorld {
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             lease_owner: master.clone(),
+            unwritable_voter: master.clone().filter(|_| self.is_master_unwritable),
             master: if self.has_caretaker { None } else { master },
             loss: if self.master_node() == Some(node) { self.watchers[node].loss } else { None },
             unsupported: UnsupportedFeatures {

@@ -69,7 +69,14 @@ fn the_master_change_message_names_both_masters_and_the_reason() {
         let from = from.map(node);
         let to = to.map(node);
         let reason = ChangeReason::PromiseExpired;
-        message_of(&Event::MasterChanged { from, to, term: Term(7), reason, silent_for: None })
+        message_of(&Event::MasterChanged {
+            from,
+            to,
+            term: Term(7),
+            reason,
+            silent_for: None,
+            end: None,
+        })
     };
 
     for (from, to, expected) in [
@@ -197,6 +204,7 @@ fn an_event_carries_its_reason_as_a_code() {
             term,
             reason: ChangeReason::Released,
             silent_for: None,
+            end: None,
         },
         Event::Alarm(Alarm::StopOverdue { term }),
     ] {

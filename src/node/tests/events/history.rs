@@ -39,7 +39,8 @@ fn push_master_change(ring: &mut EventRing, term: u64, to: Option<&str>) {
     let from = None;
     let to = to.map(node);
     let reason = ChangeReason::Announced;
-    let event = Event::MasterChanged { from, to, term: Term(term), reason, silent_for: None };
+    let event =
+        Event::MasterChanged { from, to, term: Term(term), reason, silent_for: None, end: None };
     let stamp = Stamp { time: "2027-01-15T08:00:00.000Z".to_owned(), uptime_ms: term };
     ring.push_event(&event, None, &node("alpha"), Term(term), stamp);
 }

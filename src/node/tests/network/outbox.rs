@@ -49,6 +49,7 @@ fn release(term: u64) -> Message {
         successor: None,
         is_undone: true,
         is_forced: false,
+        cause: None,
     })
 }
 

@@ -48,6 +48,7 @@ impl Master {
         };
 
         let successor = if reason == StopReason::Failback { Some(incumbent) } else { None };
+        state.end_cause = Some((self.term, reason.clone().into()));
         state.event(Event::HandoverBegun { to: successor.clone(), reason });
         Some(self.release(state, successor, now))
     }

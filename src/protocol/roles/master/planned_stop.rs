@@ -37,10 +37,10 @@
 use alloc::vec::Vec;
 
 use super::Master;
-use crate::data::effects::{ActivityOrder, Event, StopLimit, StopReason};
-use crate::data::fitness::Unfitness;
+use crate::data::effects::{ActivityOrder, EndCause, Event, StopLimit, StopReason};
+use crate::data::fitness::{Unfitness, sendable};
 use crate::data::message::{HandoverRefusal, HandoverReply, Message, Release};
-use crate::data::timing::FAULT_STOP_MAX;
+use crate::data::timing::{FAULT_STOP_MAX, UNWRITABLE_STOP_MAX};
 use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
@@ -58,13 +58,14 @@ const NOT_ORDERED_YET: Moment = Moment { boot_ns: 0, raw_ns: 0 };
 
 /// A decision to end this mastership. It is kept while the master's programs are stopping (R37).
 ///
-/// These fields change during the stop, and none of the flags or times is ever cleared:
+/// These fields change during the stop, and only `unwritable_since` is ever cleared:
 ///
 /// | field | written by | when |
 /// |---|---|---|
 /// | `drained_until` | `begin_to_stop` | a slow stop begins (`NOT_ORDERED_YET`) |
 /// | `drained_until` | `drain` | a new kill deadline is sent |
 /// | `down_since` | `drain` | a service is first seen down in a slow stop |
+/// | `unwritable_since` | `drain` | the disk stops or resumes writing |
 /// | `has_attached` | `decide_edit` | a change of the attachment is accepted |
 /// | `was_overdue` | `finish` | the processes have outlived their kill deadline |
 /// | `successor` | `check_data` | the data comparison selects another node, or none |
@@ -89,6 +90,8 @@ pub(super) struct PlannedStop {
     /// When a service was first seen down during this stop. From then on, jobs get at most
     /// `FAULT_STOP_MAX` to finish (R178).
     down_since: Option<Moment>,
+    /// Since when during this stop the disk has not been writing, or `None` while it works.
+    unwritable_since: Option<Moment>,
     /// When `finish` first saw that all processes were dead and that the successor's data had been
     /// checked. `None` until then.
     stopped_at: Option<Moment>,
@@ -173,6 +176,7 @@ impl PlannedStop {
             asker,
             began: now,
             down_since: None,
+            unwritable_since: None,
             stopped_at: None,
             drained_until: None,
             has_attached: false,
@@ -253,6 +257,17 @@ impl PlannedStop {
         } else {
             Some(StopLimit::Jobs(self.down_since?.after(allowed)))
         }
+    }
+
+    /// Returns when everything has to be killed because this master cannot write (R179). It can send
+    /// no alerts, and no other voter can as long as it holds the lease.
+    fn unwritable_limit(&mut self, state: &NodeState, now: Moment) -> Option<Moment> {
+        if state.does_write_promptly(now) || state.other_voters().next().is_none() {
+            self.unwritable_since = None;
+            return None;
+        }
+        let since = self.unwritable_since.get_or_insert(now);
+        Some(since.after(UNWRITABLE_STOP_MAX.max(state.timing().stop())))
     }
 
     /// Whether a running program or hook needs longer than `timing.stop` to stop, and this kind of
@@ -359,8 +374,10 @@ impl Master {
     /// Orders the programs to stop. If they need longer than `timing.stop` and this kind of stop
     /// allows it, they get their full stop time. Otherwise they must stop within `timing.stop`.
     fn begin_to_stop(&mut self, state: &mut NodeState, mut stop: PlannedStop, now: Moment) {
+        state.end_cause = Some((self.term, end_cause(&stop.reason, state)));
         if stop.is_slow(state) {
             stop.drained_until = Some(NOT_ORDERED_YET);
+            state.repeats_cleanup_until = None;
             state.begin_to_drain(stop.reason.clone(), now);
         } else {
             let kill = self.lease_renewal.stop_limit(state, now);
@@ -386,7 +403,15 @@ impl Master {
 
         // `state.stop_time` is how long the processes have said that they need to stop.
         let needed_until = stop.began.after(state.stop_time.max(state.timing().stop()));
-        let allowed_until = self.lease_renewal.last_kill(state, now);
+        let mut allowed_until = self.lease_renewal.last_kill(state, now);
+        if let Some(limit) = stop.unwritable_limit(state, now)
+            && allowed_until.may_have_reached(limit)
+        {
+            allowed_until = limit;
+            // Each `stop` command and hook that this interrupts is repeated with its usual time.
+            let repeated_by = limit.after(state.stop_time).after(state.dead_after());
+            state.repeats_cleanup_until.get_or_insert(repeated_by);
+        }
         #[cfg(test)]
         let allowed_until = mutant::drain_until(state, needed_until, allowed_until);
         let overdue_at = allowed_until.earliest(needed_until);
@@ -589,10 +614,11 @@ impl Master {
             successor: successor.clone(),
             is_undone,
             is_forced: self.is_forced,
+            cause: state.end_cause_of(self.term).cloned(),
         };
         let released = release.released();
 
-        for to in state.other_voter_names() {
+        for to in state.peer_names() {
             state.send(&to, Message::Release(release.clone()));
         }
         if let Some(successor) = &successor {
@@ -605,7 +631,7 @@ impl Master {
         }
 
         let me = state.me.clone();
-        state.record_release(&me, released, now);
+        state.record_release(&me, released, None, now);
         state.handover_backoff = None;
         state.has_failed_to_undo = false;
 
@@ -615,6 +641,17 @@ impl Master {
         let head_start = state.timing().head_start();
         Transition::Follow(StandDelay::from(now.after(pause).after(head_start)))
     }
+}
+
+/// Returns `reason` together with the services that have failed, if those are the reason.
+fn end_cause(reason: &StopReason, state: &NodeState) -> EndCause {
+    let mut cause = EndCause::from(reason.clone());
+    if *reason == StopReason::Unhealthy
+        && let Some(Unfitness::Failing { services }) = &state.fitness.unfitness
+    {
+        cause.services = sendable(services);
+    }
+    cause
 }
 
 /// Records that the handover for `reason` is called off because this node's cleanup has failed.

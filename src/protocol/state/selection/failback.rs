@@ -192,11 +192,6 @@ impl NodeState {
         self.handover_backoff.map(|it| it.since.after(it.length))
     }
 
-    /// Returns whether the mastership of `term` was ended by an operator.
-    pub(crate) fn was_moved_from(&self, term: Term) -> bool {
-        self.last_move.is_some_and(|last| Some(last.term) == term.next())
-    }
-
     /// Builds the report about upcoming changes of master that this node sends to its peers.
     fn outlook(&self, now: Moment) -> Outlook {
         let moved = self

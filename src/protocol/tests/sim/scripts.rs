@@ -534,8 +534,13 @@ fn an_old_timeout_now_comes_late(mut stage: TestCluster) {
     stage.crash(B);
     stage.await_that("the promise of c has expired", |stage| stage.status(C).promise.is_none());
 
-    let release =
-        Release { term, successor: Some(configs::name(C)), is_undone: true, is_forced: false };
+    let release = Release {
+        term,
+        successor: Some(configs::name(C)),
+        is_undone: true,
+        is_forced: false,
+        cause: None,
+    };
     stage.deliver(C, A, Message::TimeoutNow(release));
     stage.run_for(SECOND);
 }
@@ -746,7 +751,8 @@ fn another_document_asks(mut stage: TestCluster) {
 /// promise to A.
 fn a_release_forces_a_vote(mut stage: TestCluster) {
     let term = stage.term(A);
-    let release = Released { master: configs::name(C), term: Term(term.0 - 1), is_undone: true };
+    let release =
+        Released { master: configs::name(C), term: Term(term.0 - 1), is_undone: true, cause: None };
     let vote = vote_request(&stage, C, after(term, 1), Some(release));
     stage.deliver(B, C, vote);
     stage.run_for(TICK);

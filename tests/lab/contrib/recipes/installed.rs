@@ -154,7 +154,7 @@ fn the_master_steps_down_when_a_needed_voter_stops_but_not_when_it_restarts() {
             let is_gone = || !host.machine.file("proc").join(&daemon_pid).exists();
             eventually(&format!("under {}, alpha's daemon ends", host.init), is_gone);
         };
-        let has_stopped_master = || host.history().contains("ended-voters-leaving");
+        let has_stopped_master = || host.history().contains("too many voters are shutting down");
 
         // bravo is master, and needs alpha for its quorum. A restart or an upgrade of alpha is
         // brief, so bravo must stay master through both. bravo must step down only when alpha is

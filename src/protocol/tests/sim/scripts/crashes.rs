@@ -46,7 +46,13 @@ pub(super) fn a_release_comes_twice(mut stage: TestCluster) {
         stage.deliver(
             voter,
             A,
-            Message::Release(Release { term, successor: None, is_undone: true, is_forced: false }),
+            Message::Release(Release {
+                term,
+                successor: None,
+                is_undone: true,
+                is_forced: false,
+                cause: None,
+            }),
         );
     }
     stage.run_for(SECOND);

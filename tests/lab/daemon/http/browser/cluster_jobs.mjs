@@ -78,7 +78,7 @@ await play({
     await boris.finish('End standby: alpha', 'alpha is online.');
     await confirm(boris, 'Make master', 'alpha');
     await isMaster('alpha');
-    await sees(page, /bravo handed over to alpha/);
+    await sees(page, /bravo handed over to alpha \(transfer\)/);
     await Promise.all([audit(page), audit(boris.page)]);
     await anna.begin('Invite a node');
     await anna.press('Create a token');

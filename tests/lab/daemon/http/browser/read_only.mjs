@@ -54,7 +54,7 @@ await play({
     await sees(page, '3 of 3 voters are reachable, 2 needed: 1 more may fail', '3 of 3 links work both ways.');
     assert.equal(await link('charlie').getAttribute('href'), `http://${charlie.http}/`);
     await crash(alpha);
-    await sees(page, /Failover from alpha to bravo, which took/, 'alpha stopped responding', 'No reachable node receives anything from alpha.');
+    await sees(page, /Failover from alpha to bravo \(it stopped responding\), which took/, 'alpha stopped responding', 'No reachable node receives anything from alpha.');
     await page.locator('#master').filter({ hasText: /^bravo$/ }).waitFor();
     const detail = page.getByText(/won the election/);
     assert.equal(await detail.isVisible(), false);

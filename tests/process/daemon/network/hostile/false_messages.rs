@@ -73,7 +73,8 @@ fn implausibly_high_terms_are_rejected_with_an_alarm() {
             freshness: None,
             is_forced: false,
         };
-        let release = Release { term, successor: None, is_undone: true, is_forced: false };
+        let release =
+            Release { term, successor: None, is_undone: true, is_forced: false, cause: None };
 
         scene.send_to_both(&[
             Message::Heartbeat(actor.heartbeat(term)),
