@@ -323,7 +323,8 @@ impl ServiceOnNode<'_> {
     fn missing_file(self, why: &str) -> Finding {
         if self.service.is_from_command_line() {
             let advice = format!(
-                "restart quorate serve on {} with `-- CMD`, or on every node without it",
+                "restart quorate serve on {} with `-- CMD`, or on every node without it. The \
+                 supplied service quorate cannot run CMD: if it is enabled there, disable it",
                 self.node.node
             );
             return self.not_ready(DEFINITION, why, &advice);

@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use quorate_system::init::Init;
 
 use crate::alias::{self, Outline};
+use crate::daemon_init::{DaemonInit, OwnService};
 use crate::help;
 use crate::init_service::{self, DAEMON, RUNNER};
 
@@ -296,7 +297,7 @@ pub fn advice(arguments: &[OsString]) -> Option<String> {
     for count in 0..=flags.len() {
         let is_match = |pattern| matches_pattern(pattern, &words, &flags[..count]);
         if let Some(guess) = GUESSES.iter().find(|guess| guess.typed.split(',').any(is_match)) {
-            return Some(fill_in(guess.advice, first, init_service::daemon_init()));
+            return Some(fill_in(guess.advice, first, &DaemonInit::find()));
         }
     }
     commands_with_verb(first)
@@ -310,10 +311,34 @@ fn flag_names(arguments: &[OsString]) -> Vec<&str> {
     flags.map(|flag| flag.split_once('=').map_or(flag, |(name, _)| name)).collect()
 }
 
-/// Replaces the placeholders in `advice`. `verb` is the first word of the command line, and `init`
-/// is the init system that runs the daemon, if there is one.
-pub fn fill_in(advice: &str, verb: &str, init: Option<Init>) -> String {
-    let command = |verb: &str, name: &str| match (init, verb) {
+/// Replaces the placeholders in `advice`. `verb` is the first word of the command line.
+pub fn fill_in(advice: &str, verb: &str, daemon: &DaemonInit) -> String {
+    let (control, reload) = match daemon {
+        DaemonInit::Supplied(init) => {
+            (command(Some(*init), verb, DAEMON), command(Some(*init), "reload", DAEMON))
+        }
+        DaemonInit::Own(own) => (command(Some(own.init), verb, &own.name), own_reload(own)),
+        DaemonInit::Unknown(_) => (command(None, verb, DAEMON), command(None, "reload", DAEMON)),
+    };
+    let log = |name| match daemon {
+        DaemonInit::Supplied(init) => init_service::log(*init, name),
+        DaemonInit::Own(own) if name == DAEMON || own.has_child_runner() => own.unit().log_advice(),
+        DaemonInit::Own(own) => init_service::log(own.init, name),
+        DaemonInit::Unknown(_) => "the standard error of `quorate serve`".to_owned(),
+    };
+
+    advice
+        .replace("{control}", &control)
+        .replace("{reload}", &reload)
+        .replace("{reload unit}", &command(daemon.init(), "reload", "UNIT"))
+        .replace("{log}", &log(DAEMON))
+        .replace("{runner log}", &log(RUNNER))
+        .replace("{}", verb)
+}
+
+/// Returns how to apply `verb` to the service `name` under `init`, or without an init system.
+fn command(init: Option<Init>, verb: &str, name: &str) -> String {
+    match (init, verb) {
         (Some(Init::Systemd), _) => format!("systemctl {verb} {name}"),
         (Some(Init::OpenRc), _) => format!("rc-service {name} {verb}"),
         (Some(Init::Runit), "reload") => format!("sv hup {name}"),
@@ -324,19 +349,20 @@ pub fn fill_in(advice: &str, verb: &str, init: Option<Init>) -> String {
         (None, "start") => "quorate serve".to_owned(),
         (None, "stop") => "send it SIGTERM".to_owned(),
         (None, _) => "send it SIGINT, and run `quorate serve` again".to_owned(),
-    };
-    let log = |name| match init {
-        Some(init) => init_service::log(init, name),
-        None => "the standard error of `quorate serve`".to_owned(),
-    };
+    }
+}
 
-    advice
-        .replace("{control}", &command(verb, DAEMON))
-        .replace("{reload}", &command("reload", DAEMON))
-        .replace("{reload unit}", &command("reload", "UNIT"))
-        .replace("{log}", &log(DAEMON))
-        .replace("{runner log}", &log(RUNNER))
-        .replace("{}", verb)
+/// Returns how to send SIGHUP to the daemon of `own`, whose init file need not define a reload.
+fn own_reload(own: &OwnService) -> String {
+    let name = &own.name;
+    match own.init {
+        Init::Systemd => format!("systemctl kill --kill-who=main --signal=HUP {name}"),
+        Init::OpenRc if own.code.contains("supervise-daemon") => {
+            format!("RC_SVCNAME={name} supervise-daemon {name} --signal HUP")
+        }
+        Init::OpenRc => command(None, "reload", DAEMON),
+        Init::Runit => command(Some(Init::Runit), "reload", name),
+    }
 }
 
 /// Returns whether a command line matches one pattern of `Guess::typed`. `words` is the command

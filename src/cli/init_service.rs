@@ -5,8 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use quorate_runner::unit::{self, RUNIT_DIRECTORIES};
-use quorate_settings::paths::{Paths, SYSTEM_CONFIG};
+use quorate_runner::unit::{self, RUNIT_DIRECTORIES, Unit};
 use quorate_system::init::Init;
 use quorate_system::procfs::{Snapshot, name_of};
 use rustix::fs::{Access, access};
@@ -49,6 +48,20 @@ impl InitService {
             Init::Runit => has("/etc/sv", name),
         };
         is_installed.then_some(Self { init, name })
+    }
+
+    /// Returns whether the service starts at boot, or is known to be running.
+    pub(super) fn is_in_use(self) -> bool {
+        let Self { init, name } = self;
+        let is_enabled = match init {
+            Init::Systemd => {
+                has("/etc/systemd/system/multi-user.target.wants", &format!("{name}.service"))
+            }
+            Init::OpenRc => has("/etc/runlevels/default", name),
+            // runit runs no service that is not linked.
+            Init::Runit => return is_linked(name),
+        };
+        is_enabled || Unit { init, name }.is_stopped() == Ok(false)
     }
 
     /// Starts the service, and enables it at boot. Does nothing if it is already running and
@@ -96,11 +109,6 @@ pub(super) fn log(init: Init, name: &str) -> String {
         Init::OpenRc => format!("/var/log/{name}.log"),
         Init::Runit => format!("/var/log/{name}/current"),
     }
-}
-
-/// Returns the init system for which the daemon is installed, or else the running one.
-pub(super) fn daemon_init() -> Option<Init> {
-    InitService::find(DAEMON).map(|service| service.init).or_else(running_init)
 }
 
 /// Returns the running init system. runit counts only if a `runsvdir` process exists, because other
@@ -154,10 +162,4 @@ fn run(argv: &[&str]) -> Result<(), String> {
 /// Returns whether `directory` contains an entry called `name`.
 fn has(directory: &str, name: &str) -> bool {
     Path::new(directory).join(name).exists()
-}
-
-/// Returns the installed init service that starts the service runner of the node at `paths`. It
-/// serves only the node of the system-wide node.yaml.
-pub(crate) fn runner_of(paths: &Paths) -> Option<InitService> {
-    if paths.config.path == Path::new(SYSTEM_CONFIG) { InitService::find(RUNNER) } else { None }
 }

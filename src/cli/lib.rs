@@ -37,6 +37,7 @@ pub mod edit;
 mod handover;
 mod node_name;
 mod init_service;
+pub mod daemon_init;
 pub mod input;
 mod start;
 mod takeover;
@@ -117,7 +118,7 @@ fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Fail
         );
         let advice = "\nIf the daemon was started with variables or flags, its log says why it \
                       has not set up the node: {log}";
-        failure.message += &guesses::fill_in(advice, "", init_service::daemon_init());
+        failure.message += &guesses::fill_in(advice, "", &daemon_init::DaemonInit::find());
     }
     failure
 }

@@ -21,6 +21,7 @@ use quorate_wire::findings::Finding;
 use quorate_wire::services::ServiceProblem;
 
 use crate::client::{self, ANSWER_LIMIT};
+use crate::daemon_init::{DaemonInit, OwnService};
 use crate::init_service::{self, DAEMON, InitService};
 use crate::terminal::console::{Console, Outcome};
 
@@ -36,11 +37,11 @@ const VOTERS_WANTED: usize = 3;
 /// Returns the init system's service for the daemon, after checking that the service can run the
 /// node at `paths`.
 ///
-/// `by_hand` is the command that sets up the node without `--start`. Error messages suggest it.
-pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService, Failure> {
+/// `set_up` is the command that sets up the node without `--start`. Error messages suggest it.
+pub(super) fn daemon_service(paths: &Paths, set_up: &str) -> Result<InitService, Failure> {
     let refuse = |exit, why: String| Failure::new(exit, format!("nothing was changed: {why}"));
     let by_hand =
-        format!("Without --start: run `{by_hand}`, then keep `quorate serve` running yourself");
+        format!("Without --start: run `{set_up}`, then keep `quorate serve` running yourself");
 
     if !rustix::process::geteuid().is_root() {
         return Err(refuse(Exit::Permission, format!("--start needs root: use sudo.\n{by_hand}")));
@@ -56,6 +57,14 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
     let overridden = places.iter().find(|(given, system)| given.path != Path::new(system));
     if let Some((given, system)) = overridden {
         let why = format!("the service uses {system}: leave out {}.\n{by_hand}", given.origin);
+        return Err(refuse(Exit::Config, why));
+    }
+
+    if let DaemonInit::Own(OwnService { name, .. }) = DaemonInit::find() {
+        let why = format!(
+            "the service {name} runs the daemon on this machine, and --start would enable the \
+             service {DAEMON} beside it.\nRun `{set_up}` without --start, then start {name}"
+        );
         return Err(refuse(Exit::Config, why));
     }
 

@@ -404,7 +404,8 @@ fn already_served(directory: &Path, lock: OwnedFd) -> Failure {
     };
 
     let message = format!(
-        "{who} uses {}: stop it first, or give this one a directory of its own with --state-dir",
+        "{who} uses {}: stop it first, and disable the init service that starts it, if any; or give \
+         this one a directory of its own with --state-dir",
         directory.display()
     );
     Failure::new(Exit::TryAgain, message)

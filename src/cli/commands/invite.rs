@@ -17,11 +17,13 @@ use quorate_supervisor::wall_seconds;
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::{InviteReport, SCHEMA};
 use quorate_wire::proof::kept;
+use quorate_wire::services::ServiceReport;
 use quorate_wire::token::{InviteId, Token};
 use quorate_wire::words::EditVerdict;
 use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::{Control, Run};
 use crate::command::{
     Access, CommandSpec, EDITING, Flag, JSON, Operand, Parsed, action, option, spec, switch,
@@ -158,6 +160,7 @@ fn parse_role(args: &Args, word: &str) -> Result<MemberRole, UsageError> {
 fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<'_>) -> Outcome {
     let current = CurrentDocument::of(socket)?;
     let token = generate_token(&current.config, options)?;
+    let next = how_to_join(socket, options.role)?;
     let now = wall_seconds(Duration::ZERO);
 
     let InviteOptions { ttl, role, names, address, manual } = options;
@@ -212,11 +215,21 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
 
     console.note(&format!(
         "invitation {}: {invitees} {effect}. It can be used {usage}, within {}\n\
-         next, on that machine: quorate join TOKEN --start",
+         next, on that machine: {next}",
         token.invite,
         duration::show(*ttl)
     ));
     Ok(Exit::Done)
+}
+
+/// Returns the next step on the new machine. `--start` enables the supplied service, which cannot run
+/// the program of `quorate serve -- CMD`.
+fn how_to_join(socket: &ResolvedPath, role: MemberRole) -> Result<&'static str, Failure> {
+    let services = client::status(socket, ANSWER_LIMIT)?.services;
+    if role == MemberRole::Voter && services.iter().any(ServiceReport::is_from_command_line) {
+        return Ok("quorate join TOKEN, then start `quorate serve -- CMD` as on the other nodes");
+    }
+    Ok("quorate join TOKEN --start")
 }
 
 fn generate_token(config: &ClusterConfig, options: &InviteOptions) -> Result<Token, Failure> {

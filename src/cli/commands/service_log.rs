@@ -8,9 +8,11 @@ use quorate_protocol::text::without_colors;
 use quorate_runner::unit::Unit;
 use quorate_settings::paths::Paths;
 use quorate_settings::service::Service;
+use quorate_supervisor::exec;
 use quorate_system::init::Init;
 use quorate_wire::service_failure::ServiceFailure;
 
+use crate::daemon_init;
 use crate::init_service::{self, InitService};
 use crate::terminal::width::sanitized;
 
@@ -31,10 +33,11 @@ pub(super) fn excerpts(paths: &Paths, service: &Service, failure: &ServiceFailur
             && let Some(log) = &setup.log
         {
             text += &format!("\nThe output of {step} is in {}.\n", sanitized(log));
+            needs_runner_log |= may_be_launch_failure(failure);
+            continue;
         }
 
-        // The service runner's log has the output of every other step that is not a unit, and the
-        // reason why a program could not be started.
+        // The service runner's log has the output of every other step that is not a unit.
         let (Some(init), Some(name)) = (Init::running(), step.unit()) else {
             needs_runner_log = true;
             continue;
@@ -63,11 +66,21 @@ fn excerpts_with_parts(unit: Unit<'_>) -> String {
     text
 }
 
-/// Returns the last lines of the service runner's log. If the runner is not a system service,
-/// returns a hint on where to find its output.
+/// Returns whether `failure` has an exit code with which the launcher of a program gives up. The
+/// launcher prints the reason to the service runner's log.
+fn may_be_launch_failure(failure: &ServiceFailure) -> bool {
+    let codes = [exec::FAILED, exec::CANNOT_START, exec::NOT_FOUND];
+    codes.iter().any(|code| failure.reason.contains(&format!("exited with code {code}")))
+}
+
+/// Returns the last lines of the service runner's log. If no system service runs the runner, returns
+/// a hint on where to find its output.
 fn runner_excerpt(paths: &Paths) -> String {
-    if let Some(InitService { init, .. }) = init_service::runner_of(paths) {
+    if let Some(InitService { init, .. }) = daemon_init::runner_of(paths) {
         return excerpt(Unit { init, name: init_service::RUNNER });
+    }
+    if let Some(own) = daemon_init::own_service_of(paths) {
+        return excerpt(own.unit());
     }
     "\nThe output of the steps is in the daemon's log, which goes to standard error.\n".to_owned()
 }

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use log::Level;
+use quorate_protocol::types::NodeId;
 use quorate_runner::files;
 use quorate_runner::main_program::MainProgram;
 use quorate_runner::record_file::RECORD_FILE;
@@ -38,8 +39,17 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 const CHECK_EXIT_EVERY: Duration = Duration::from_millis(2);
 
 /// Returns whether the init system starts the service runner, so that the daemon must not.
-fn is_left_to_init() -> bool {
+pub(super) fn is_left_to_init() -> bool {
     std::env::var_os(VARIABLE).is_some_and(|it| it == "init")
+}
+
+/// Returns the advice for a service runner that is not running.
+pub(super) fn start_advice(node: &NodeId) -> String {
+    if is_left_to_init() {
+        format!("start the service quorate-services on {node}, or read its log")
+    } else {
+        format!("read the daemon's log on {node}")
+    }
 }
 
 /// Checks that a service runner which this daemon starts could run the program of the command line.

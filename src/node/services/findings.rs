@@ -14,7 +14,7 @@ use quorate_wire::findings::{Finding, Weight};
 use quorate_wire::service_failure::ServiceFailure;
 use quorate_wire::services::{Endurance, LocalService, RunnerPhase, ServiceState, is_command_line};
 
-use super::{HANGING_RUNNER, NO_RUNNER, NOT_ACTING, Services, State};
+use super::{HANGING_RUNNER, NO_RUNNER, NOT_ACTING, Services, State, child};
 use crate::core::objections::ObjectionSource;
 
 /// How long the service runner may take to answer a ping. This is also the minimum time between two
@@ -70,10 +70,11 @@ impl Services {
         let mut findings = Vec::new();
         if state.is_ping_overdue() {
             let message = format!("on {node}, {HANGING_RUNNER}");
-            let advice = format!(
-                "restart the service quorate-services on {node}; without that service, kill -9 the \
-                 process `quorate service-runner`"
-            );
+            let advice = if child::is_left_to_init() {
+                format!("restart the service quorate-services on {node}")
+            } else {
+                format!("kill -9 the process `quorate service-runner` on {node}")
+            };
             findings.push(Finding::fault(Code::RunnerDown, message, advice));
         } else if let Some((_, why)) = objection {
             findings.extend(runner_finding(node, &why, &state, disk));
@@ -107,9 +108,9 @@ fn runner_finding(
         ));
     }
 
-    let advice = format!(
-        "read the log of quorate-services on {node}; without that service, the daemon's log"
-    );
+    let log =
+        if child::is_left_to_init() { "the log of quorate-services" } else { "the daemon's log" };
+    let advice = format!("read {log} on {node}");
     let message = format!("on {node}, {why}");
     let title = older::first_clause(&message);
     let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
@@ -117,11 +118,7 @@ fn runner_finding(
     match &state.last_report {
         None if state.abandoned_steps.is_none() => {
             let message = format!("on {node}, {NO_RUNNER}");
-            let advice = format!(
-                "start the service quorate-services on {node}, or read its log; without \
-                 that service, read the daemon's log"
-            );
-            Some(Finding::fault(Code::RunnerDown, message, advice))
+            Some(Finding::fault(Code::RunnerDown, message, child::start_advice(node)))
         }
         // A service that has failed to stop gets a finding of its own, so do not add one for the
         // runner.

@@ -17,7 +17,7 @@ use quorate_protocol::types::Label;
 use quorate_settings::names;
 use quorate_wire::services::RunnerReport;
 
-use super::{HANGING_RUNNER, NO_RUNNER, Services, State};
+use super::{HANGING_RUNNER, NO_RUNNER, Services, State, child};
 use crate::core::objections::{Objection, ObjectionSource};
 
 impl Services {
@@ -57,9 +57,14 @@ impl Services {
     /// Returns the objection for a node whose service files were deleted, while the steps of those
     /// services may still be running.
     fn abandoned_steps_objection(&self) -> Objection {
+        let start = if child::is_left_to_init() {
+            "start the service quorate-services"
+        } else {
+            "restore the files"
+        };
         let reason = format!(
             "the service files are gone, and no service runner has reported that their steps are \
-             stopped: start the service quorate-services, or run quorate fence-confirm {}",
+             stopped: {start}, or run quorate fence-confirm {}",
             self.driver.name()
         );
         Objection { unfitness: Unfitness::Broken, reason }

@@ -70,7 +70,10 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
     let text = ["init.d", "conf.d"].into_iter().filter_map(read).collect::<Vec<_>>().join("\n");
 
     ["error_log=", "output_log="].into_iter().find_map(|key| {
-        let value = text.lines().find_map(|line| line.trim().strip_prefix(key))?;
+        // A line may have several assignments.
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let value =
+            lines.flat_map(str::split_whitespace).find_map(|word| word.strip_prefix(key))?;
         let value = value.replace("${RC_SVCNAME}", name).replace("$RC_SVCNAME", name);
         let path = PathBuf::from(value.trim_matches(['"', '\'']));
         path.is_file().then_some(path)

@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 
 use quorate_cli::alias::{self, ALIASES, NOUNS};
+use quorate_cli::daemon_init::DaemonInit;
 use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
 use quorate_settings::masks;
@@ -161,7 +162,8 @@ fn advice_names_the_commands_and_logs_of_the_running_init_and_of_no_other() {
     let all_advice = Vec::from_iter(GUESSES.iter().map(|guess| guess.advice)).join("\n");
 
     for (running, _) in inits {
-        let text = guesses::fill_in(&all_advice, "stop", running);
+        let daemon = running.map_or(DaemonInit::Unknown(None), DaemonInit::Supplied);
+        let text = guesses::fill_in(&all_advice, "stop", &daemon);
         assert!(!text.contains('{'), "{text}");
         for (init, phrases) in inits {
             for phrase in phrases {

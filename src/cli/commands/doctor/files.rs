@@ -25,8 +25,9 @@ pub(super) fn not_set_up(facts: &Facts) -> Option<Finding> {
     let message = format!("no node is set up here: {} does not exist", config.path.display());
     let advice = "for a node that was started with --home DIR, add that flag here too. Otherwise, \
                   as root, create a cluster with quorate init --cluster NAME --start, or join one \
-                  with quorate join TOKEN --start. If the daemon was started with variables or \
-                  flags, its log says why it has not set up the node";
+                  with quorate join TOKEN --start; with an init file of your own, leave out \
+                  --start. If the daemon was started with variables or flags, its log says why it \
+                  has not set up the node";
     Some(Finding::new(Weight::Problem, Code::DaemonDown, message, advice))
 }
 

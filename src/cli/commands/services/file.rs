@@ -19,7 +19,7 @@ use quorate_system::trusted_path::{self, Owners};
 
 use crate::edit::lock::EditLock;
 use crate::terminal::console::Console;
-use crate::{init_service, input};
+use crate::{daemon_init, input};
 
 const LOCKED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -93,7 +93,7 @@ pub(crate) fn read_installed(paths: &Paths, name: &str) -> Result<String, Failur
 /// Returns the accounts whose files the service runner of this node trusts.
 pub(super) fn owners_for_runner(paths: &Paths) -> Owners {
     const ROOT: u32 = 0;
-    if init_service::runner_of(paths).is_some() {
+    if daemon_init::runner_of(paths).is_some() {
         return Owners::RootAnd(ROOT);
     }
 

@@ -18,7 +18,7 @@ use quorate_wire::services::{RECORDED_ADDRESSES_MAX, ServiceState};
 use super::file::{file_of, io_failure, owners_for_runner};
 use super::{POLL_EVERY, REPLICATION_TIMEOUT};
 use crate::client::{self, ANSWER_LIMIT};
-use crate::init_service;
+use crate::daemon_init;
 use crate::terminal::console::Console;
 use crate::terminal::style::Tone;
 
@@ -105,7 +105,7 @@ pub(crate) fn examine(
 fn check_directories(paths: &Paths, trial: &Trial) -> Result<(), String> {
     let owners = owners_for_runner(paths);
     trial.check_directory(&service::directory(&paths.config.path), owners)?;
-    if init_service::runner_of(paths).is_some() {
+    if daemon_init::runner_of(paths).is_some() {
         return Ok(());
     }
     trial.check_directory(&quorate_runner::directory_of_child(paths), owners)

@@ -6,10 +6,8 @@
 //! 2. The cluster records the file as the wanted definition (`record_as_wanted`).
 //! 3. The operator runs `quorate service pull` on the other nodes (`advise_pull`, `missing_pull`).
 
-use std::path::Path;
-
 use quorate_settings::names;
-use quorate_settings::paths::{Paths, SYSTEM_CONFIG};
+use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::init::Init;
 use quorate_wire::control::{Request, StatusReport};
@@ -17,6 +15,7 @@ use quorate_wire::services::{ServiceProblem, ServiceReport, ServiceRequest};
 
 use super::{REQUEST_TIMEOUT, find};
 use crate::client::{self, ANSWER_LIMIT, ClientError};
+use crate::daemon_init;
 use crate::init_service::{self, InitService};
 use crate::terminal::console::Console;
 
@@ -40,17 +39,11 @@ pub(crate) fn activate(
     Ok(status)
 }
 
-/// Enables and starts the service runner through the init system, if its init service is installed.
+/// Enables and starts the service runner through the init system, if this node uses that service.
 /// A failure only causes a note.
 fn start_runner(paths: &Paths, console: &mut Console<'_>) {
-    // The runner's init service uses the system-wide node.yaml. Do not start it for a node with a
-    // different configuration.
-    if paths.config.path != Path::new(SYSTEM_CONFIG) {
-        return;
-    }
-
-    if let Some(runner) = InitService::find(init_service::RUNNER)
-        && should_enable(&runner, paths)
+    let Some(runner) = daemon_init::runner_of(paths) else { return };
+    if should_enable(&runner, paths)
         && let Err(why) = runner.enable()
     {
         console.note(&format!("cannot start the service {}: {why}", init_service::RUNNER));

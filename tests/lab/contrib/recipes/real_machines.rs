@@ -77,6 +77,38 @@ fn each_init_file_runs_the_program_lets_it_finish_and_halts_the_loop_at_a_bad_re
 }
 
 #[test]
+fn advice_names_the_init_file_of_the_user_and_not_the_disabled_supplied_service() {
+    side_by_side(INITS, |init| {
+        let Some(site) = Site::of_one(init) else { return };
+        let machine = &site.machines[0];
+        let advice = |command, lead| {
+            let text = machine.run(command).stderr;
+            let advice = text.lines().find_map(|line| Some(line.split_once(lead)?.1.to_owned()));
+            advice.unwrap_or_else(|| panic!("{init}: {text}"))
+        };
+
+        // The suggested commands reload the daemon, and show its log.
+        shell(machine, &advice("quorate reload", "To reload the daemon: ")).printed();
+        for lead in ["For the daemon's log: ", "For the output of services: "] {
+            let advice = advice("quorate logs", lead);
+            let command = code_in(&advice).next().unwrap();
+            eventually(&format!("{init}: {command} shows the reload"), || {
+                shell(machine, &command).stdout.contains("reloaded")
+            });
+        }
+        assert!(advice("quorate stop", "To stop the daemon: ").contains(" app"), "{init}");
+
+        assert!(!advice("quorate invite", "next, on that machine: ").contains("--start"), "{init}");
+        machine.run("quorate init --cluster shop --start").refused(78, &["then start app"]);
+
+        // The daemon's own runner takes a new service, so the supplied runner stays disabled.
+        machine.must("quorate service add other run.start=/bin/true");
+        let enabled = shell(machine, "ls /etc/runlevels/default /etc/service/").stdout;
+        assert!(!enabled.contains("quorate-services"), "{init}: {enabled}");
+    });
+}
+
+#[test]
 fn a_release_is_deployed_and_rolled_back_through_the_link_without_restarting_a_daemon() {
     let Some(site) = Site::of_three() else { return };
     let daemons = || site.machines.iter().map(daemon_pid).collect::<Vec<_>>();

@@ -49,6 +49,9 @@ fn a_hanging_service_runner_on_a_follower_is_detected() {
     let runner = scene.runner(follower);
     kill_process(runner, Signal::STOP).unwrap();
     await_cause(scene.node(master), &format!("runner-down on {}", scene.name(follower)));
+    // The daemon has started this runner, so the advice names no init service.
+    let doctor = scene.node(follower).ask(&["doctor"]).stdout;
+    assert!(doctor.contains("kill -9") && !doctor.contains("quorate-services"), "{doctor}");
 
     kill_process(runner, Signal::CONT).unwrap();
     await_all_is_well(scene.node(master));

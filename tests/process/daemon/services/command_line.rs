@@ -366,6 +366,7 @@ fn the_service_ends_when_no_voter_has_it_although_a_witness_keeps_the_command_li
     assert_eq!(main.node.as_deref(), Some(scene.name(master)));
     let status = ask(&scene, master, "status").stdout;
     assert!(status.contains("with `-- CMD`") && !status.contains("pull"), "{status}");
+    assert!(status.contains("disable it"), "{status}");
 
     scene.deploy(master, &[]);
     for index in 0..3 {

@@ -136,7 +136,7 @@ fn a_key_that_the_cluster_does_not_know_is_refused() {
 fn a_second_daemon_on_the_same_directory_is_refused_and_the_first_keeps_running() {
     let cluster = Cluster::of(1);
     let (_, term) = cluster.await_settled();
-    cluster.nodes[0].fail_to_start().refused(75, &["another quorate", "uses"]);
+    cluster.nodes[0].fail_to_start().refused(75, &["another quorate", "uses", "disable"]);
     assert_eq!(cluster.await_settled().1, term);
 }
 
