@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_protocol::signal::killed_by;
 use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::init::Init;
 use quorate_system::poll::Deadline;
@@ -129,7 +130,7 @@ fn run(
     let why = match ran.end {
         ExitStatus::Code(_) => return Ok(String::from_utf8_lossy(output).trim().to_owned()),
         ExitStatus::TimedOut => format!("{name} timed out"),
-        ExitStatus::Signal(number) => format!("{name} was killed by signal {number}"),
+        ExitStatus::Signal(number) => format!("{name} was {}", killed_by(number)),
         ExitStatus::NotStarted(why) => why,
     };
     Err(ClientError::local(why))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
 use quorate_health::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
+use quorate_protocol::signal::killed_by;
 use quorate_settings::{duration, masks};
 use quorate_supervisor::oneshot::resident::ResidentProgram;
 use quorate_supervisor::oneshot::{ExitStatus, Ran};
@@ -73,7 +74,7 @@ impl ProgramExecutor {
         match ran.end {
             ExitStatus::Code(code) if code <= program.code_max => Ok(ran.stdout),
             ExitStatus::Code(code) => Err(format!("exit code {code}{stderr}")),
-            ExitStatus::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            ExitStatus::Signal(number) => Err(format!("{}{stderr}", killed_by(number))),
             ExitStatus::TimedOut => {
                 Err(format!("timed out after {}{stderr}", duration::show(program.timeout)))
             }

@@ -65,6 +65,7 @@ use quorate_protocol::runner::definition::{Role, START_TIMEOUT, Step};
 use quorate_protocol::runner::effects::{FailureCause, RunId, StepFailure, StepProgress};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::runner::record::AppliedStep;
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::types::Moment;
 use quorate_settings::service::Service;
 use quorate_supervisor::channel::ChannelMessage;
@@ -485,12 +486,16 @@ impl StepRun {
             SupervisorEvent::Ended { .. } | SupervisorEvent::Ending if self.wants_stop => {}
             // The program has exited successfully but left processes behind, as a forking daemon
             // does.
-            SupervisorEvent::Ended { code: 0, leaves: true } => {
+            SupervisorEvent::Ended { code: 0, leaves: true, .. } => {
                 self.fail("it went into the background: make it stay in the foreground");
             }
             SupervisorEvent::Ended { code: 0, .. } => {
                 let why = "it exited with code 0 (if that is intended, set `recycles: true`)";
                 self.fail_by(FailureCause::CleanExit, why);
+            }
+            SupervisorEvent::Ended { signal: Some(number), .. } => {
+                let why = format!("it was {}", killed_by(number.into()));
+                self.fail_by(FailureCause::WentDown, &why);
             }
             SupervisorEvent::Ended { code, .. } => {
                 self.fail_by(FailureCause::WentDown, &format!("it exited with code {code}"));

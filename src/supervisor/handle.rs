@@ -73,8 +73,10 @@ pub fn check_cgroup() -> io::Result<()> {
 pub enum SupervisorEvent {
     /// The main process of CMD has exited.
     Ended {
-        /// The exit code.
+        /// The exit code, or 128 plus the number of `signal`.
         code: u8,
+        /// The signal that has terminated the process, if one has.
+        signal: Option<u8>,
         /// Whether CMD left other processes behind. The supervisor goes on to terminate them.
         leaves: bool,
     },
@@ -257,8 +259,8 @@ impl RunSupervisorHandle {
     /// Returns the supervisor's next event without blocking.
     pub fn next_report(&self) -> Option<SupervisorEvent> {
         match self.channel.try_receive() {
-            ChannelMessage::Received(RunReport::Ended { code, leaves }) => {
-                Some(SupervisorEvent::Ended { code, leaves })
+            ChannelMessage::Received(RunReport::Ended { code, signal, leaves }) => {
+                Some(SupervisorEvent::Ended { code, signal, leaves })
             }
             ChannelMessage::Received(RunReport::Uncontained { words }) => {
                 Some(SupervisorEvent::Uncontained(words))

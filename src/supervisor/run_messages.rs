@@ -73,6 +73,9 @@ pub(crate) enum RunReport {
     Ended {
         /// The exit code, or 128 plus the signal number if a signal terminated the process.
         code: u8,
+        /// The signal that has terminated the process, if one has.
+        #[serde(default)]
+        signal: Option<u8>,
         /// Whether CMD left other processes behind. The supervisor goes on to terminate them.
         leaves: bool,
     },

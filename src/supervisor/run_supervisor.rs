@@ -68,8 +68,8 @@ struct RunSupervisor<'a> {
     main_has_ended: bool,
     /// The time from which an exit with 0 is planned (R295).
     planned_exit_from: Moment,
-    /// The exit code of the main process until it is reported, and the latest time for that report.
-    unreported_exit: Option<(u8, Moment)>,
+    /// The exit of the main process until it is reported, and the latest time for that report.
+    unreported_exit: Option<(MainExit, Moment)>,
     /// Whether `RunReport::Ending` has been sent.
     has_reported_ending: bool,
 }
@@ -297,11 +297,11 @@ impl<'a> RunSupervisor<'a> {
     fn reap(&mut self) -> Left {
         // While reaping, note the exit code of the main process, and whether Ctrl-Z has stopped any
         // child.
-        let mut main_exit_code = None;
+        let mut main_exit = None;
         let mut is_suspended = false;
         let left = self.base.tree.reap(|pid, status| {
-            if pid == self.main && main_exit_code.is_none() {
-                main_exit_code = exit_code(status);
+            if pid == self.main && main_exit.is_none() {
+                main_exit = MainExit::of(status);
             }
             if status.stopping_signal() == Some(Signal::TSTP.as_raw()) {
                 is_suspended = true;
@@ -309,18 +309,18 @@ impl<'a> RunSupervisor<'a> {
         });
 
         let now = crate::now();
-        if let Some(code) = main_exit_code {
+        if let Some(exit) = main_exit {
             self.main_has_ended = true;
-            let is_planned = code == 0 && now.may_have_reached(self.planned_exit_from);
+            let is_planned = exit.code == 0 && now.may_have_reached(self.planned_exit_from);
             let report_by = if is_planned { now.after(HELPERS_EXIT_WITHIN) } else { now };
-            self.unreported_exit = Some((code, report_by));
+            self.unreported_exit = Some((exit, report_by));
         }
 
         let may_wait = left == Left::Something && self.schedule.is_running();
-        if let Some((code, _)) =
+        if let Some((exit, _)) =
             self.unreported_exit.take_if(|(_, by)| !may_wait || now.may_have_reached(*by))
         {
-            self.handle_main_exit(code, left);
+            self.handle_main_exit(exit, left);
         }
 
         if is_suspended {
@@ -333,9 +333,9 @@ impl<'a> RunSupervisor<'a> {
         left
     }
 
-    /// Reports to the client that the main process has exited with `code`, and begins to terminate
+    /// Reports to the client that the main process has exited, and begins to terminate
     /// the processes that are `left`.
-    fn handle_main_exit(&mut self, code: u8, left: Left) {
+    fn handle_main_exit(&mut self, MainExit { code, signal }: MainExit, left: Left) {
         // `leaves` reports that CMD left processes behind. It is set only if CMD exited by itself,
         // that is, before the supervisor began to terminate it.
         let leaves = left == Left::Something && self.schedule.is_running();
@@ -345,7 +345,7 @@ impl<'a> RunSupervisor<'a> {
         // launcher has already printed the reason, so the client needs only the exit code, as if
         // CMD had exited.
         let report = if self.start.has_begun() || code == exec::FAILED {
-            RunReport::Ended { code, leaves }
+            RunReport::Ended { code, signal, leaves }
         } else {
             RunReport::TooLate
         };
@@ -444,9 +444,20 @@ fn start_deadline(
     }
 }
 
-/// Returns the exit code as a shell reports it: 128 plus the signal number if a signal terminated
-/// the process. Returns `None` if the process has only been stopped.
-fn exit_code(status: WaitStatus) -> Option<u8> {
-    let signalled = status.terminating_signal().map(|signal| 128 + signal);
-    status.exit_status().or(signalled).and_then(|code| u8::try_from(code).ok())
+/// How the main process of CMD has ended.
+#[derive(Clone, Copy, Debug)]
+struct MainExit {
+    /// The exit code as a shell reports it: 128 plus the number of `signal`, if there is one.
+    code: u8,
+    signal: Option<u8>,
+}
+
+impl MainExit {
+    /// Returns `None` if the process has only been stopped.
+    fn of(status: WaitStatus) -> Option<Self> {
+        let signal = status.terminating_signal();
+        let code = status.exit_status().or(signal.map(|number| 128 + number))?;
+        let signal = signal.and_then(|number| u8::try_from(number).ok());
+        Some(Self { code: u8::try_from(code).ok()?, signal })
+    }
 }

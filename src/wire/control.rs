@@ -220,7 +220,12 @@ pub enum Response {
     /// time at which it is killed.
     Extended(SpanReport),
     /// The response to `Request::Job`.
-    Job { verdict: JobVerdict },
+    Job {
+        verdict: JobVerdict,
+        /// What is still starting on this master, if that is why the job has to wait (R315).
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        awaited: Option<String>,
+    },
     /// The response to `Request::Jobs`.
     Jobs(JobsReport),
     /// The response to `Request::Mask`.

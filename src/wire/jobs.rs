@@ -38,7 +38,13 @@ pub enum JobStep {
     /// Asks whether the job may start on this node for the time slot in `claim`. If the master role
     /// is handed over while the job runs, the handover waits up to `grace_ms` for the job to
     /// finish.
-    Claim { claim: Claim, grace_ms: u64 },
+    Claim {
+        claim: Claim,
+        grace_ms: u64,
+        /// Whether the job is still willing to wait for the services and the `master` hook (R315).
+        #[serde(default)]
+        awaits_services: bool,
+    },
     /// Reports the result of the run.
     Ended(RunEnd),
 }
@@ -47,7 +53,7 @@ pub enum JobStep {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobVerdict {
-    /// The outcome is not committed yet, so the job has to repeat the request.
+    /// The outcome is not decided or not committed yet, so the job has to repeat the request.
     Wait,
     /// A run for this time slot is already in progress on the current master. Unlike `Done`, this
     /// answer is not final: if that run is interrupted, it may have to be repeated.
@@ -127,8 +133,11 @@ pub struct JobRunReport {
     pub at: String,
     /// How long the job ran; null if that is not known.
     pub took_ms: Option<u64>,
-    /// The exit code of the job, if it exited by itself.
+    /// The exit code of the job, or 128 plus the number of `signal`; null if the job has no result.
     pub exit_code: Option<u8>,
+    /// The number of the signal that has killed the job; missing if there was none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signal: Option<u8>,
     /// The last lines of output of the most recent failed run that had any output. Filled in only
     /// with `--publish-output`.
     #[serde(default)]

@@ -13,3 +13,7 @@ pub const FILE_UNREAD: &str = "the service runner is not running";
 /// The master's error message if a node reports that a job has missed its time slot, although the
 /// job was in fact started. That node checks for this text when it chooses the job's exit code.
 pub const SLOT_STARTED: &str = "a master has started this slot";
+
+/// The master's error message if a node reports that a job has missed its time slot, while the
+/// master's own copy of the job is waiting to start. That node then keeps waiting (R316).
+pub const SLOT_CLAIMED: &str = "the master is about to start this slot";

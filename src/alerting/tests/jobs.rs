@@ -132,7 +132,7 @@ fn only_the_last_failed_run_of_a_job_keeps_its_output_which_is_truncated() {
         let claim = claim("a", at);
         record.claim(&claim, (1, at), &"n0".into(), claim.slot.from);
         let output = vec![format!("{at}\x1b{}", "x".repeat(98)); 9];
-        let end = RunEnd { code: Some(1), took_ms: 1, output }.bounded();
+        let end = RunEnd { code: Some(1), signal: None, took_ms: 1, output }.bounded();
         record.settle(&BTreeMap::from([((1, at), Some(end))]));
     }
 

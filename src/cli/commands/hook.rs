@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use quorate_node::hooks::context::{HookContext, HookRole};
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::status::CurrentRole;
 use quorate_settings::duration;
 use quorate_settings::hooks::{HookName, Hooks};
@@ -314,7 +315,7 @@ fn run(
     let (exit, description) = match result.end {
         ExitStatus::Code(0) => (Exit::Done, "succeeded, with exit code 0".to_owned()),
         ExitStatus::Code(code) => (Exit::No, format!("failed, with exit code {code}")),
-        ExitStatus::Signal(number) => (Exit::No, format!("failed, killed by signal {number}")),
+        ExitStatus::Signal(number) => (Exit::No, format!("failed, {}", killed_by(number))),
         ExitStatus::TimedOut => {
             let timeout = duration::show(hooks.timeout);
             (Exit::TimedOut, format!("was killed after its timeout of {timeout}"))

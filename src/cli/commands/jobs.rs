@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use quorate_protocol::jobs::JobOutcome;
+use quorate_protocol::signal;
 use quorate_protocol::text::one_line;
 use quorate_system::failure::Exit;
 use quorate_wire::control::{Request, Response};
@@ -149,9 +150,16 @@ fn has_started(run: &JobRunReport) -> bool {
 
 /// Formats the result of a run, such as `failed (3), attempt 2`.
 fn result(run: &JobRunReport) -> String {
-    let code = run.exit_code.filter(|code| *code != 0).map(|code| format!(" ({code})"));
+    let cause = match (run.signal, run.exit_code) {
+        (Some(number), _) => match signal::name(number.into()) {
+            Some(name) => format!(" ({name})"),
+            None => format!(" (signal {number})"),
+        },
+        (None, Some(code @ 1..)) => format!(" ({code})"),
+        (None, Some(0) | None) => String::new(),
+    };
     let attempt = (run.attempt > 1).then(|| format!(", attempt {}", run.attempt));
-    format!("{}{}{}", run.result, code.unwrap_or_default(), attempt.unwrap_or_default())
+    format!("{}{cause}{}", run.result, attempt.unwrap_or_default())
 }
 
 fn tone(run: &JobRunReport) -> Tone {

@@ -44,6 +44,7 @@ use crate::command::CommandGroup::Services;
 use crate::command::{
     CommandSpec, DRY_RUN, Flag, Operand, Parsed, UNREACHABLE, action, spec, switch,
 };
+use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::edit::rebase::ask_yes_or_no;
 use crate::input;
 use crate::terminal::console::{Console, Outcome};
@@ -252,10 +253,14 @@ impl Pull<'_> {
         // node name. An invalid name is treated as if there were no master.
         let master = self.status.master.as_ref().map(|it| it.id.as_str());
         master.filter(|it| NodeId::new(it).is_some()).ok_or_else(|| {
-            let why = format!(
-                "this node has no master: repeat the command when `quorate status` shows one. \
-                 {BY_HAND}"
-            );
+            let why = if self.status.suspended.is_some() {
+                format!("{STOPPED_FOR_MAINTENANCE}, so no node acts as master. {BY_HAND}")
+            } else {
+                format!(
+                    "this node has no master: repeat the command when `quorate status` shows one. \
+                     {BY_HAND}"
+                )
+            };
             unchanged(Exit::TryAgain, &why)
         })
     }

@@ -15,6 +15,7 @@ use crate::command::CommandGroup::Query;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, spec, switch,
 };
+use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::query::watch::{self, Printable};
 
 pub(super) const STATUS: CommandSpec = CommandSpec {
@@ -119,7 +120,9 @@ fn master(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let report = client::status(&paths.socket, ANSWER_LIMIT)?;
         let Some(master) = report.master else {
-            let message = format!("{} knows of no master: {}", report.node, report.reason);
+            let is_suspended = report.suspended.is_some();
+            let reason = if is_suspended { STOPPED_FOR_MAINTENANCE } else { &report.reason };
+            let message = format!("{} knows of no master: {reason}", report.node);
             return Err(Failure::new(Exit::TryAgain, message));
         };
 

@@ -20,6 +20,7 @@ use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{Access, CommandSpec, DENIED, Flag, Parsed, action, option, spec};
+use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::commands::status::is_acting;
 use crate::terminal::console::Outcome;
 
@@ -231,6 +232,7 @@ fn is_reached(report: &StatusReport, condition: &WaitCondition) -> bool {
 fn describe_state(report: &StatusReport) -> String {
     let master = match &report.master {
         Some(master) => format!("{} is master", master.id),
+        None if report.suspended.is_some() => STOPPED_FOR_MAINTENANCE.to_owned(),
         None => "there is no master".to_owned(),
     };
     let quorum = &report.quorum;

@@ -3,6 +3,7 @@
 
 use quorate_alerting::message::{Notice, SendFailure, SendFailureKind};
 use quorate_probe::client::program;
+use quorate_protocol::signal::killed_by;
 use quorate_supervisor::oneshot::ExitStatus;
 
 use super::attempt::Attempt;
@@ -61,7 +62,7 @@ pub(super) fn run(
             (SendFailureKind::Temporary, format!("was not started: {why}"))
         }
         ExitStatus::Signal(number) => {
-            (SendFailureKind::Unanswered, format!("died of signal {number}"))
+            (SendFailureKind::Unanswered, format!("was {}", killed_by(number)))
         }
         ExitStatus::TimedOut => {
             (SendFailureKind::Unanswered, "was killed at its timeout".to_owned())

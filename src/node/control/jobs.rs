@@ -25,7 +25,7 @@ use quorate_wire::peer_link::{PeerAnswer, PeerJobRequest};
 use super::{Control, busy, refusal};
 use crate::core::driver::Driver;
 use crate::peer_requests::{ANSWER_LIMIT, PeerRequests};
-use crate::workload::jobs::{self, time};
+use crate::workload::jobs::{self, LocalJobs, time};
 
 /// How long `quorate doctor` waits for other nodes to report their time zones.
 const ZONES_WITHIN: Duration = Duration::from_secs(1);
@@ -138,23 +138,33 @@ impl Control {
 }
 
 /// Registers the handler for the job-related requests of other nodes.
-pub(super) fn register(driver: &Arc<Driver>, peers: &PeerRequests) {
+pub(super) fn register(driver: &Arc<Driver>, local: &Arc<LocalJobs>, peers: &PeerRequests) {
     let driver = Arc::clone(driver);
+    let local = Arc::clone(local);
     // The handler returns an answer and a binary payload. Job requests need no payload, so it is
     // empty.
-    peers.register(move |peer, request, _| Some((answer(&driver, peer, request), Vec::new())));
+    peers.register(move |peer, request, _| {
+        Some((answer(&driver, &local, peer, request), Vec::new()))
+    });
 }
 
 /// Returns the answer to a job-related `request` of the node `peer`.
-fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer {
+fn answer(
+    driver: &Driver,
+    local: &LocalJobs,
+    peer: &NodeId,
+    request: PeerJobRequest,
+) -> PeerAnswer {
     match request {
-        PeerJobRequest::Job(change) => match jobs::commit(driver, &peer.as_str().into(), &change) {
-            Ok(Ok(())) => PeerAnswer::Recorded(driver.committed().position),
-            // The change itself is invalid, so a retry would not help.
-            Ok(Err(why)) => PeerAnswer::Refused(why),
-            // The commit has failed, and may succeed later.
-            Err(error) => PeerAnswer::Unavailable(error.to_string()),
-        },
+        PeerJobRequest::Job(change) => {
+            match jobs::commit(driver, local, &peer.as_str().into(), &change) {
+                Ok(Ok(())) => PeerAnswer::Recorded(driver.committed().position),
+                // The change itself is invalid, so a retry would not help.
+                Ok(Err(why)) => PeerAnswer::Refused(why),
+                // The commit has failed, and may succeed later.
+                Err(error) => PeerAnswer::Unavailable(error.to_string()),
+            }
+        }
         PeerJobRequest::Time => PeerAnswer::Time(WallTime(clock::wall_ms())),
         PeerJobRequest::TimeZone => match time_zone::offsets() {
             Ok([january, july]) => PeerAnswer::TimeZone(UtcOffsets { january, july }),
@@ -174,6 +184,7 @@ fn run_report(run: &JobRun) -> JobRunReport {
         at: time(run.at),
         took_ms: run.end.as_ref().map(|end| end.took_ms),
         exit_code: run.end.as_ref().and_then(|end| end.code),
+        signal: run.end.as_ref().and_then(|end| end.signal),
         output: run.end.as_ref().map(|end| end.output.clone()).unwrap_or_default(),
     }
 }

@@ -21,6 +21,7 @@ pub mod doctor;
 pub mod operators;
 pub mod permissions;
 mod jobs;
+mod job_prerequisites;
 mod own_findings;
 mod records;
 pub mod report;
@@ -119,7 +120,7 @@ impl Control {
         state_dir: PathBuf,
         doctor_facts: DoctorFacts,
     ) -> Self {
-        jobs::register(&driver, &peers);
+        jobs::register(&driver, fitness.survivors().jobs(), &peers);
 
         Self {
             driver,
@@ -522,7 +523,12 @@ impl Control {
         gathers: bool,
     ) -> Result<(), ControlFrameError> {
         drop(slot);
-        match MasterSession::of(&self.driver, self.fitness.survivors(), stream, gathers) {
+        let driver = Arc::clone(&self.driver);
+        let services = self.services.clone();
+        let awaited =
+            Box::new(move |term| job_prerequisites::awaited(&driver, services.as_deref(), term));
+
+        match MasterSession::of(&self.driver, self.fitness.survivors(), awaited, stream, gathers) {
             Some(mut holding) => holding.serve(stream),
             None => send(stream, &too_many_tenants()),
         }

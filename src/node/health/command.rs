@@ -6,6 +6,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 use quorate_health::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
 use quorate_health::schedule;
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::types::Moment;
 use quorate_settings::duration;
 use quorate_settings::node::NodeSettings;
@@ -79,7 +80,7 @@ impl PeriodicCommand {
             ExitStatus::Code(code) => {
                 Err(format!("exit code {code}{stderr}{}", sandbox::hint(&stderr)))
             }
-            ExitStatus::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            ExitStatus::Signal(number) => Err(format!("{}{stderr}", killed_by(number))),
             ExitStatus::TimedOut => {
                 Err(format!("timed out after {} and was killed{stderr}", duration::show(*timeout)))
             }

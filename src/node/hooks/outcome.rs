@@ -1,5 +1,6 @@
 //! Reports the exit status and the output of hooks, in the log and as events.
 
+use quorate_protocol::signal::killed_by;
 use quorate_settings::hooks::HookName;
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::sandbox;
@@ -113,7 +114,7 @@ pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
             (Code::HookFailed, format!("{title}: exit code {code} (last line: {last}){hint}"))
         }
         HookExit::Signal(number) => {
-            (Code::HookFailed, format!("{title}: killed by signal {number} (last line: {last})"))
+            (Code::HookFailed, format!("{title}: {} (last line: {last})", killed_by(number)))
         }
         HookExit::TimedOut => {
             (Code::HookTimedOut, format!("{title}: timed out (last line: {last})"))

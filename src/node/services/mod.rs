@@ -12,6 +12,7 @@ pub(crate) mod session;
 mod orphans;
 mod fitness;
 mod findings;
+mod starting;
 mod evidence;
 mod comparison;
 mod changes;
@@ -348,10 +349,7 @@ impl Services {
         } else if let Some(why) = &state.runner_refusal {
             Err(format!("the service runner cannot start: {why}"))
         } else {
-            Err(format!(
-                "{NO_RUNNER}: start the service quorate-services, or read its log; without that \
-                 service, read the daemon's log"
-            ))
+            Err(format!("{NO_RUNNER}: {}", child::start_advice(self.driver.name())))
         }
     }
 

@@ -241,7 +241,11 @@ impl RecordView<'_> {
         MasterEntry { id, service, is_current }: MasterEntry<'_>,
     ) -> (ServiceState, Option<String>) {
         let Some(master) = id else {
-            return (ServiceState::Idle, Some("there is no master".to_owned()));
+            let reason = match self.status.suspension {
+                Some(_) => "everything is stopped for maintenance",
+                None => "there is no master",
+            };
+            return (ServiceState::Idle, Some(reason.to_owned()));
         };
         let Some(service) = service else {
             let reason = if self.older.contains(master) {

@@ -13,7 +13,8 @@
 //!
 //! | state | entered in | when |
 //! |---|---|---|
-//! | `Wanted` | `JobSession::claim` | the client claims an open slot |
+//! | `Held` | `JobSession::claim` | the client claims an open slot while services are starting |
+//! | `Wanted` | `JobSession::claim` | the client claims an open slot, and nothing holds it back |
 //! | `Proposed` | `LocalJobs::apply` | the start is put into the next version of the record |
 //! | `Started` | `LocalJobs::resolve_proposal` | the client finds its start committed |
 //! | `Ended` | `JobSession::end` | the client reports the result |
@@ -22,7 +23,7 @@
 //! There are three departures from this sequence:
 //!
 //! - `LocalJobs::apply` turns `Proposed` back into `Wanted` if the record does not take the run.
-//! - `JobSession::delays_planned_end` removes a `Wanted` entry when a planned stop begins.
+//! - `JobSession::delays_planned_end` removes a `Held` or `Wanted` entry when a planned stop begins.
 //! - `JobSession::release` removes an entry in any state except `Ended`.
 
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ use quorate_system::logger::repeated;
 use quorate_system::thread::lock;
 use quorate_wire::codes::Code;
 use quorate_wire::jobs::{JobChange, JobVerdict};
-use quorate_wire::markers::SLOT_STARTED;
+use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::DaemonEvent;
@@ -52,6 +53,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The error message with which a job is refused while some voter runs a quorate release that is
 /// too old to store the job record.
 const OLD_VOTER: &str = "a voter runs a release that would drop the record of jobs: upgrade it";
+
+/// A function that names what is still starting on the master of a term, or returns `None` if a job
+/// may start (R315).
+pub(crate) type JobPrerequisites = Box<dyn Fn(Term) -> Option<String> + Send>;
 
 /// The claims and runs of this daemon's clients.
 #[derive(Debug)]
@@ -72,6 +77,8 @@ struct Table {
 /// The progress of one claim on this node.
 #[derive(Debug)]
 enum Entry {
+    /// The client has asked to run the job, but waits for the services of this master (R315).
+    Held(Claim),
     /// The client has asked to run the job, but this node has not yet proposed to the cluster that
     /// the job be started.
     Wanted(Claim),
@@ -86,11 +93,11 @@ enum Entry {
 }
 
 impl Table {
-    /// Adds `claim`, which was made in `term`, and returns its new id.
-    fn add_claim(&mut self, claim: &Claim, term: Term) -> RunId {
+    /// Adds the `entry` of a claim that was made in `term`, and returns its new id.
+    fn add_claim(&mut self, entry: Entry, term: Term) -> RunId {
         self.count += 1;
         let id = (term.0, self.count);
-        self.entries.insert(id, Entry::Wanted(claim.clone()));
+        self.entries.insert(id, entry);
         id
     }
 
@@ -105,7 +112,15 @@ impl Entry {
     fn end(&self) -> Option<&RunEnd> {
         match self {
             Self::Ended(end) => Some(end),
-            Self::Wanted(_) | Self::Proposed(_) | Self::Started => None,
+            Self::Held(_) | Self::Wanted(_) | Self::Proposed(_) | Self::Started => None,
+        }
+    }
+
+    /// Returns the claim, if the run has not started yet.
+    fn open_claim(&self) -> Option<&Claim> {
+        match self {
+            Self::Held(claim) | Self::Wanted(claim) | Self::Proposed(claim) => Some(claim),
+            Self::Started | Self::Ended(_) => None,
         }
     }
 }
@@ -121,6 +136,13 @@ impl LocalJobs {
     /// Returns a channel that holds a message whenever there may be something to commit.
     pub(crate) fn changes(&self) -> &Receiver<()> {
         &self.changes
+    }
+
+    /// Returns whether a client of this node is waiting to start the job and slot of `claim`.
+    fn is_about_to_start(&self, claim: &Claim) -> bool {
+        let table = lock(&self.table);
+        let mut open = table.entries.values().filter_map(Entry::open_claim);
+        open.any(|own| own.job == claim.job && own.slot == claim.slot)
     }
 
     /// Applies `change` to the table, and wakes the thread that commits.
@@ -150,7 +172,7 @@ impl LocalJobs {
         for (id, entry) in entries {
             let claim = match entry {
                 Entry::Wanted(claim) | Entry::Proposed(claim) => claim.clone(),
-                Entry::Started | Entry::Ended(_) => continue,
+                Entry::Held(_) | Entry::Started | Entry::Ended(_) => continue,
             };
 
             // Record the start of the job that the client has asked for (its *claim*). A new claim
@@ -212,12 +234,14 @@ impl JobSession {
 
     /// Answers a *claim*, which is a client's request to run a job in a time slot. If the job may
     /// still run in that slot, queues the claim to be committed. `granted` is the term in which the
-    /// client holds the master's lease, or `None` if it holds no lease.
+    /// client holds the master's lease, or `None` if it holds no lease. `awaited` names what has to
+    /// finish starting before the job does.
     pub(super) fn claim(
         &mut self,
         driver: &Driver,
         claim: &Claim,
         granted: Option<Term>,
+        awaited: Option<&str>,
     ) -> JobVerdict {
         if let Err(why) = jobs::check_name(&claim.job) {
             return JobVerdict::Refused(why);
@@ -258,9 +282,7 @@ impl JobSession {
                 if !driver.voters_keep_records() {
                     return JobVerdict::Refused(OLD_VOTER.to_owned());
                 }
-                if self.id.is_none() {
-                    self.id = Some(self.local.change(|table| table.add_claim(claim, term)));
-                }
+                self.queue(claim, term, awaited);
                 JobVerdict::Wait
             }
             SlotState::Behind(floor) => JobVerdict::Refused(format!(
@@ -273,6 +295,34 @@ impl JobSession {
                 "the cluster has {JOBS_MAX} jobs already: remove one with quorate job forget"
             )),
         }
+    }
+
+    /// Queues `claim` to be committed, or holds it back as long as something is `awaited`. A claim
+    /// that was queued once is never held back again.
+    fn queue(&mut self, claim: &Claim, term: Term, awaited: Option<&str>) {
+        let wanted = Entry::Wanted(claim.clone());
+        match (self.id, awaited) {
+            (None, None) => self.id = Some(self.local.change(|it| it.add_claim(wanted, term))),
+            (None, Some(awaited)) => {
+                log::info!(
+                    "job {}: the run of {} waits for {awaited}",
+                    claim.job,
+                    time(claim.slot.from)
+                );
+                let held = Entry::Held(claim.clone());
+                self.id = Some(lock(&self.local.table).add_claim(held, term));
+            }
+            (Some(id), None) if self.is_held() => {
+                self.local.change(|table| table.entries.insert(id, wanted));
+            }
+            (Some(_), _) => {}
+        }
+    }
+
+    /// Returns whether this connection's claim waits for the services or the `master` hook.
+    pub(super) fn is_held(&self) -> bool {
+        let table = lock(&self.local.table);
+        self.id.is_some_and(|id| matches!(table.entries.get(&id), Some(Entry::Held(_))))
     }
 
     /// Stores the result of the job's run. The client repeats this call until the cluster has
@@ -302,7 +352,7 @@ impl JobSession {
     pub(super) fn delays_planned_end(&mut self) -> bool {
         let entries = &mut lock(&self.local.table).entries;
         if let Some(id) = self.id
-            && let Some(Entry::Wanted(_)) = entries.get(&id)
+            && let Some(Entry::Held(_) | Entry::Wanted(_)) = entries.get(&id)
         {
             self.id = None;
             entries.remove(&id);
@@ -390,9 +440,19 @@ impl JobUpkeep {
 /// reason why the change itself is refused.
 pub(crate) fn commit(
     driver: &Driver,
+    local: &LocalJobs,
     node: &Name,
     change: &JobChange,
 ) -> Result<Result<(), String>, RecordUpdateError> {
+    // A slot is not missed while this master's own client waits to start it (R316). If that client
+    // reports the miss itself, it has given up, although its claim may not be released yet.
+    if let JobChange::Missed(claim) = change
+        && **node != *driver.name().as_str()
+        && local.is_about_to_start(claim)
+    {
+        return Ok(Err(SLOT_CLAIMED.to_owned()));
+    }
+
     // `update_record` calls the closure again after a concurrent update. The verdict of the last
     // call counts.
     let mut verdict = Ok(());

@@ -42,7 +42,7 @@ use quorate_wire::run_session::{GrantReport, KeptRun, ProgramHealth, SpanReport}
 use crate::core::driver::Driver;
 use crate::core::tenants::{KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime, TenantId};
 use crate::workload::connection::{FrameTimeout, send};
-use crate::workload::jobs::JobSession;
+use crate::workload::jobs::{JobPrerequisites, JobSession};
 use crate::workload::process_search;
 use crate::workload::reaper::TrackedRun;
 use crate::workload::run_record::{ClientId, RecordedRun};
@@ -55,11 +55,11 @@ const UNSEEN: &str = "cannot see the processes of a `quorate run`: if its superv
                       the rest can be found only by its control group";
 
 /// The session of one client. The client is registered as a tenant until the session is dropped.
-#[derive(Debug)]
 pub(crate) struct MasterSession {
     /// The driver of the election loop, with which the client is registered as a tenant.
     driver: Arc<Driver>,
     survivors: Arc<Survivors>,
+    job_prerequisites: JobPrerequisites,
     id: TenantId,
     /// The client's pid and start time. They are saved to a file, so that the next daemon can find
     /// the client after a crash.
@@ -156,6 +156,7 @@ impl MasterSession {
     pub(crate) fn of(
         driver: &Arc<Driver>,
         survivors: &Arc<Survivors>,
+        job_prerequisites: JobPrerequisites,
         stream: &UnixStream,
         gathers: bool,
     ) -> Option<Self> {
@@ -195,6 +196,7 @@ impl MasterSession {
         Some(Self {
             driver,
             survivors,
+            job_prerequisites,
             id,
             client_id,
             mailbox,
@@ -494,8 +496,8 @@ impl MasterSession {
 
     /// Handles a request about a job (`quorate run --once`), and sends the answer.
     fn answer_job(&mut self, stream: &UnixStream, step: JobStep) -> Result<(), ControlFrameError> {
-        let verdict = match step {
-            JobStep::Claim { claim, grace_ms } => {
+        let response = match step {
+            JobStep::Claim { claim, grace_ms, awaits_services } => {
                 // Tell the driver how long a planned stop of the master must wait for the job. Do
                 // this before the job's start is committed, because a stop may begin at any time.
                 // While this stop time is set, the node also does not hand mastership back to a
@@ -505,12 +507,20 @@ impl MasterSession {
 
                 // A client that has been ordered to stop may not start a job.
                 let granted = if self.stop_deadline.is_none() { self.acts_in } else { None };
-                self.job.claim(&self.driver, &claim, granted)
+                let awaited = match granted {
+                    Some(term) if awaits_services => (self.job_prerequisites)(term),
+                    Some(_) | None => None,
+                };
+
+                let verdict = self.job.claim(&self.driver, &claim, granted, awaited.as_deref());
+                Response::Job { verdict, awaited: awaited.filter(|_| self.job.is_held()) }
             }
-            JobStep::Ended(end) => self.job.end(&self.driver, end),
+            JobStep::Ended(end) => {
+                Response::Job { verdict: self.job.end(&self.driver, end), awaited: None }
+            }
         };
 
-        match send(stream, &Response::Job { verdict }) {
+        match send(stream, &response) {
             // The client has disconnected, but may have sent `Gone` before it did. Ignore the
             // error, so that the session reads the remaining messages.
             Err(ControlFrameError::Stream(error)) if error.kind() == ErrorKind::BrokenPipe => {

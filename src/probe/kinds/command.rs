@@ -4,6 +4,7 @@
 
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_alerting::observation::MEASUREMENTS_MAX;
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::text::one_line;
 use quorate_settings::masks;
 use quorate_settings::probe_kinds::{CommandProbe, WarningIs};
@@ -74,9 +75,9 @@ pub(super) fn probe(
         ExitStatus::TimedOut => {
             Err(ClientError::remote(with_summary("the command timed out".into())))
         }
-        ExitStatus::Signal(number) => Err(ClientError::local(with_summary(format!(
-            "the command was killed by signal {number}"
-        )))),
+        ExitStatus::Signal(number) => {
+            Err(ClientError::local(with_summary(format!("the command was {}", killed_by(number)))))
+        }
         ExitStatus::NotStarted(why) => Err(ClientError::local(evidence.quote(why.as_bytes()))),
     }
 }

@@ -21,6 +21,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::signal::killed_by;
 use crate::data::text::{Name, one_line};
 use crate::data::time::{WallTime, as_ms};
 use crate::mastership::job_mutant::{JobRule, keeps};
@@ -170,9 +171,13 @@ impl JobRun {
         let slot = self.slot.from.rfc3339();
 
         let exit_code = self.end.as_ref().and_then(|end| end.code);
+        let signal = self.end.as_ref().and_then(|end| end.signal);
         let description = match (self.outcome, exit_code) {
             (JobOutcome::Running | JobOutcome::Succeeded, _) => return None,
-            (JobOutcome::Failed, Some(code)) => format!("failed on {node}: exit code {code}"),
+            (JobOutcome::Failed, Some(code)) => match signal {
+                Some(number) => format!("failed on {node}: {}", killed_by(number.into())),
+                None => format!("failed on {node}: exit code {code}"),
+            },
             (JobOutcome::Failed, None) => format!("failed on {node}"),
             (JobOutcome::Interrupted, _) if self.end.is_some() => {
                 format!("was interrupted on {node}")
@@ -221,6 +226,9 @@ impl JobRun {
 pub struct RunEnd {
     /// The exit code, or `None` if the run was stopped.
     pub code: Option<u8>,
+    /// The signal that has killed the job. `code` is then 128 plus this number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signal: Option<u8>,
     pub took_ms: u64,
     /// The last lines of output, if the run has failed (R274). Releases up to 0.10 discard this
     /// field.

@@ -28,6 +28,7 @@ use std::time::Duration;
 use quorate_protocol::runner::definition::{ScriptStep, Step};
 use quorate_protocol::runner::effects::{FailureCause, UnitTransition};
 use quorate_protocol::runner::lease::Limits;
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::types::Moment;
 use quorate_settings::service::Service;
 use quorate_settings::{duration, masks};
@@ -253,7 +254,7 @@ impl StepRun {
         let problem = match end {
             HookExit::Code(0) => None,
             HookExit::Code(code) => Some(format!("exited with code {code}")),
-            HookExit::Signal(number) => Some(format!("was killed by signal {number}")),
+            HookExit::Signal(number) => Some(format!("was {}", killed_by(number))),
             HookExit::TimedOut => Some("timed out".to_owned()),
             HookExit::NotStarted => Some("could not be run".to_owned()),
             HookExit::Stopped if task == Task::Undo => Some("did not finish in time".to_owned()),

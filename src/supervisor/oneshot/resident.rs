@@ -13,6 +13,7 @@ use std::mem::take;
 use std::process::Child;
 use std::time::Duration;
 
+use quorate_protocol::signal::killed_by;
 use quorate_settings::duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -81,7 +82,7 @@ impl ResidentProgram {
 fn why_unanswered(end: ExitStatus, stderr: &[u8], timeout: Duration) -> String {
     let event = match detect_launch_failure(end, stderr) {
         ExitStatus::Code(code) => format!("exited with code {code}, although it is `resident`"),
-        ExitStatus::Signal(number) => format!("killed by signal {number}"),
+        ExitStatus::Signal(number) => killed_by(number),
         ExitStatus::TimedOut => format!("timed out after {}", duration::show(timeout)),
         ExitStatus::NotStarted(why) => return why,
     };

@@ -160,7 +160,7 @@ codes! {
              cluster.yaml.",
             "Nothing; if the message says that it cannot be removed, remove it with quorate edit.";
         JobFailed = "job-failed" [warning]:
-            "A job of quorate run --once exited with another code than 0.",
+            "A job of quorate run --once exited with another code than 0, or was killed.",
             "Read its output, which cron mails on the node that ran it. See quorate job list.";
         JobInterrupted = "job-interrupted" [warning]:
             "A job was stopped or lost its master before it recorded a result. It may have done \
@@ -766,7 +766,8 @@ codes! {
              the master.";
         RunnerDown = "runner-down":
             "A node has services, but its service runner does not run, or cannot take over.",
-            "Start the service quorate-services, or read its log.";
+            "Start the service quorate-services, or read its log. With an init file of your own, \
+             read the daemon's log.";
         StartFailed = "start-failed":
             "A service failed when a node last ran it, and has not worked there since. That is \
              only a notice if the service then failed on the master too, and works again.",

@@ -3,6 +3,8 @@
 mod command_line;
 mod deploys;
 mod directories;
+mod jobs;
+mod messages;
 mod order;
 mod resident;
 mod secrets;

@@ -14,6 +14,7 @@ use rustix::process::Signal;
 
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::cluster_timing::{DEAD_AFTER_MS, STOP_MS};
+use crate::support::hooked_cluster::HookedCluster;
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
 use crate::support::rejoining::try_status;
@@ -290,4 +291,38 @@ fn a_slot_covered_by_a_run_with_another_period_is_refused_with_the_reason() {
     fixture
         .run("alpha", &["--once", "invoices"], &["true"])
         .refused(TRY_AGAIN, &["another --per", "quorate job forget invoices"]);
+}
+
+#[test]
+fn a_killed_job_is_reported_with_its_signal_and_an_exit_with_137_is_not() {
+    let fixture = RunCluster::of(1);
+
+    let killed = fixture.run("alpha", &ONE_SLOT, &["sh", "-c", "kill -KILL $$"]);
+    killed.refused(137, &["CMD was killed by signal 9 (SIGKILL"]);
+    let run = fixture.await_job_results("alpha", &["failed"]).remove(0);
+    assert_eq!((run.exit_code, run.signal), (Some(137), Some(9)));
+    assert!(fixture.ask("alpha", &["job", "list"]).printed().contains("failed (SIGKILL)"));
+    eventually("the event names the signal", || {
+        let events = fixture.ask("alpha", &["events"]).printed();
+        events.contains("failed on alpha: killed by signal 9").then_some(())
+    });
+
+    fixture.ask("alpha", &["job", "forget", "invoices"]).printed();
+    let exited = fixture.run("alpha", &ONE_SLOT, &["sh", "-c", "exit 137"]);
+    assert_eq!((exited.code, &*exited.stderr), (137, ""));
+    assert_eq!(fixture.await_job_results("alpha", &["failed"])[0].signal, None);
+}
+
+/// R315
+#[test]
+fn a_job_waits_for_the_master_hook() {
+    let mut hooked = HookedCluster::founded(1, "");
+    hooked.set_hook_mode("alpha", "master", "slow");
+    hooked.cluster.start();
+    hooked.await_hook(0, "alpha", "master", "begin");
+
+    let fixture = RunCluster::over(hooked.cluster);
+    let hook_log = fixture.shared();
+    let seen_by_job = fixture.run("alpha", &ONE_SLOT, &["cat", hook_log.to_str().unwrap()]);
+    assert!(seen_by_job.printed().contains("master end"));
 }

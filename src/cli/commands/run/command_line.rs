@@ -72,6 +72,8 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
             mastership lets CMD continue for --grace. With --again, the other nodes wait\n\
             until CMD has ended, and the next master repeats an interrupted run, twice at\n\
             most. CMD also gets QUORATE_JOB and QUORATE_SLOT. See `quorate job list`.\n\n\
+            A job waits while services or the master hook are starting on the master, for\n\
+            at most three quarters of --wait. With --wait 0s, it starts at once.\n\n\
             With --publish-output, the last five lines of a failed job are stored on every\n\
             node. The job's contacts, all operators, and anybody who can reach a node's\n\
             HTTP port can read them, the latter without a login. Only the secrets that\n\

@@ -3,12 +3,13 @@
 //! Cron starts this command on every node. Each process repeatedly asks its daemon for permission
 //! to run the job in the current slot. This request is called a *claim*.
 //!
-//! On the master, the daemon has the cluster commit the job's start, and then lets the process run
-//! CMD. On the other nodes, the process waits for that start. If it does not come in time, the
-//! process reports the slot as missed.
+//! On the master, the daemon waits for the services, has the cluster commit the job's start, and
+//! then lets the process run CMD. On the other nodes, the process waits for that start. If it does
+//! not come in time, the process reports the slot as missed.
 //!
 //! See [`quorate_wire::jobs`] for the protocol.
 
+use std::env;
 use std::time::Duration;
 
 use log::Level;
@@ -23,7 +24,7 @@ use quorate_system::{clock, time_zone};
 use quorate_wire::control::{Request, Response};
 use quorate_wire::environment;
 use quorate_wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
-use quorate_wire::markers::SLOT_STARTED;
+use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 use quorate_wire::run_session::GrantReport;
 
 use super::events::{self, RunEvent};
@@ -119,8 +120,12 @@ pub(super) struct JobClient<'a> {
     /// cases:
     ///
     /// - While the job is running, and after an interrupted run, the `wait` starts over.
-    /// - When this node becomes master, the deadline moves to at least `COMMIT_WITHIN` from then.
+    /// - When this node becomes master, and while it waits for its services, the deadline moves to
+    ///   at least `COMMIT_WITHIN` from then.
+    /// - If the master's own copy of the job is waiting to start, the `wait` starts over (R316).
     deadline: Moment,
+    /// When the job stops waiting for the services. It is set whenever this node becomes master.
+    awaits_services_until: Moment,
 }
 
 impl<'a> JobClient<'a> {
@@ -147,6 +152,7 @@ impl<'a> JobClient<'a> {
             wait,
             backoff_since: began,
             deadline: began.after(wait),
+            awaits_services_until: began,
         }
     }
 
@@ -241,7 +247,7 @@ impl<'a> JobClient<'a> {
             drop(client);
 
             return match end {
-                ClaimEnd::Overdue => Next::Exit(self.report_missed()),
+                ClaimEnd::Overdue => self.report_missed(),
                 ClaimEnd::Closed => {
                     self.notes.explain_closed_slot();
                     Next::Exit(0)
@@ -273,7 +279,12 @@ impl<'a> JobClient<'a> {
         }
 
         let grace_ms = as_ms(self.run.options.grace);
-        let step = JobStep::Claim { claim: self.claim.clone(), grace_ms };
+        let awaits_services = match grant {
+            Some(_) => !quorate_supervisor::now().may_have_reached(self.awaits_services_until),
+            // This node may have become master by the time the daemon reads the request.
+            None => !self.services_wait().is_zero(),
+        };
+        let step = JobStep::Claim { claim: self.claim.clone(), grace_ms, awaits_services };
         client.send(&Request::Job { step }).map_err(|_| Next::Reconnect)?;
 
         let reply_deadline = quorate_supervisor::now().after(COMMIT_WITHIN);
@@ -299,7 +310,13 @@ impl<'a> JobClient<'a> {
         wake: Moment,
     ) -> Result<Option<JobVerdict>, Next> {
         match self.run.event_source.next_event(Some(client), None, Some(wake)) {
-            RunEvent::Daemon(Response::Job { verdict }) => return Ok(Some(verdict)),
+            RunEvent::Daemon(Response::Job { verdict, awaited }) => {
+                if let Some(awaited) = awaited {
+                    self.allow_time_to_commit();
+                    self.notes.explain_wait(JobWait::Services(awaited, self.services_wait()));
+                }
+                return Ok(Some(verdict));
+            }
             RunEvent::Daemon(Response::Granted(new)) if !is_by_our_clocks(&new) => {
                 // This process and the daemon read different clocks, for example because of a time
                 // namespace. The deadlines in the daemon's permission to run (`grant`) are then
@@ -312,7 +329,8 @@ impl<'a> JobClient<'a> {
                 // This node has become master. Reset the pause between requests to its minimum,
                 // and extend the deadline so that the daemon has time to commit the job's start.
                 self.backoff_since = quorate_supervisor::now();
-                self.deadline = self.deadline.latest(self.backoff_since.after(COMMIT_WITHIN));
+                self.allow_time_to_commit();
+                self.awaits_services_until = self.backoff_since.after(self.services_wait());
                 *grant = Some(*new);
             }
             RunEvent::Daemon(Response::Extended(span)) => {
@@ -390,10 +408,10 @@ impl<'a> JobClient<'a> {
         }
     }
 
-    /// Asks the master to record the job's time slot as missed (R129), and returns the exit code.
-    /// This node's copy of the job records may be outdated, so the master may reply that the job
-    /// has been started after all.
-    fn report_missed(&self) -> u8 {
+    /// Asks the master to record the job's time slot as missed (R129). This node's copy of the job
+    /// records may be outdated, so the master may reply that the job has been started after all, or
+    /// is about to be.
+    fn report_missed(&mut self) -> Next {
         let request = Request::ChangeJobs { change: JobChange::Missed(self.claim.clone()) };
         let slot = slot_name(&self.claim);
         let wait = humantime::format_duration(self.wait);
@@ -405,7 +423,12 @@ impl<'a> JobClient<'a> {
             ),
             // Another node has started this slot's run. Without `--again`, that counts as success.
             Err(ClientError::Refused(why)) if why == SLOT_STARTED && !self.claim.repeats => {
-                return 0;
+                return Next::Exit(0);
+            }
+            Err(ClientError::Refused(why)) if why == SLOT_CLAIMED => {
+                self.restart_wait();
+                self.allow_time_to_commit();
+                return Next::Reconnect;
             }
             Err(ClientError::Refused(why)) if why == SLOT_STARTED => format!(
                 "a master has started the run of {slot}, but this node has not seen it end within \
@@ -418,7 +441,20 @@ impl<'a> JobClient<'a> {
             ),
         };
 
-        self.report_error(&message, Exit::TryAgain.code())
+        Next::Exit(self.report_error(&message, Exit::TryAgain.code()))
+    }
+
+    /// Returns how long the job waits for the services of a master (R315). The last quarter of
+    /// `--wait` is left for the start, so that the other nodes normally see it within theirs.
+    fn services_wait(&self) -> Duration {
+        // A service or a hook that has started this process may be waiting for the job itself.
+        let is_part_of_start =
+            [environment::SERVICE, environment::EVENT].iter().any(|it| env::var_os(it).is_some());
+        if is_part_of_start { Duration::ZERO } else { self.wait / 4 * 3 }
+    }
+
+    fn allow_time_to_commit(&mut self) {
+        self.deadline = self.deadline.latest(quorate_supervisor::now().after(COMMIT_WITHIN));
     }
 
     fn restart_wait(&mut self) {

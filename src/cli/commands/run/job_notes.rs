@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_protocol::jobs::{Claim, JobOutcome};
+use quorate_protocol::signal;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{self, Stopwatch};
 use quorate_wire::control::Request;
@@ -13,16 +14,19 @@ use quorate_wire::jobs::JobsReport;
 
 use super::print;
 use crate::client::{self, ANSWER_LIMIT};
+use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 
 /// A shorter wait is not explained. Even on the master, the start of a job takes a moment.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// What a job is waiting for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum JobWait {
     Daemon,
     /// The start of the job on the master, for at most this long.
     Start(Duration),
+    /// The start of the named services or hook on this master, for at most this long.
+    Services(String, Duration),
     /// The end of a run that this process may have to repeat (`--again`).
     End,
 }
@@ -42,12 +46,13 @@ impl<'a> JobNotes<'a> {
 
     /// Says what the job is waiting for, once for each reason.
     pub(super) fn explain_wait(&mut self, wait: JobWait) {
-        let is_due = self.began.elapsed() >= EXPLAIN_AFTER && self.explained != Some(wait);
+        let is_due =
+            self.began.elapsed() >= EXPLAIN_AFTER && self.explained.as_ref() != Some(&wait);
         if !is_due || !io::stderr().is_terminal() {
             return;
         }
 
-        self.explained = Some(wait);
+        self.explained = Some(wait.clone());
         self.print(&match wait {
             JobWait::Daemon => "waiting for the daemon, which does not answer".to_owned(),
             JobWait::Start(limit) => format!(
@@ -56,6 +61,11 @@ impl<'a> JobNotes<'a> {
                 self.master(),
                 humantime::format_duration(limit),
                 slot_name(&self.claim)
+            ),
+            JobWait::Services(awaited, limit) => format!(
+                "waiting for {awaited} to finish starting; the job starts anyway after {}. To run \
+                 it now, press Ctrl-C and repeat the command with --wait 0s",
+                humantime::format_duration(limit)
             ),
             JobWait::End => format!("{}; waiting for its end, because of --again", self.result()),
         });
@@ -70,9 +80,12 @@ impl<'a> JobNotes<'a> {
     }
 
     fn master(&self) -> String {
-        match self.jobs().map(|report| report.master) {
-            Ok(Some(master)) => format!("the master is {master}"),
-            Ok(None) => "there is no master".to_owned(),
+        match client::status(self.socket, ANSWER_LIMIT) {
+            Ok(status) if status.suspended.is_some() => STOPPED_FOR_MAINTENANCE.to_owned(),
+            Ok(status) => match status.master {
+                Some(master) => format!("the master is {}", master.id),
+                None => "there is no master".to_owned(),
+            },
             Err(why) => format!("the master is unknown ({why})"),
         }
     }
@@ -92,6 +105,12 @@ impl<'a> JobNotes<'a> {
         };
 
         let node = &run.node;
+        if let Some(number) = run.signal {
+            return format!(
+                "the slot {slot} has already run on {node}, and was {}",
+                signal::killed_by(number.into())
+            );
+        }
         match (run.result.known(), run.exit_code) {
             (Some(JobOutcome::Running), _) => {
                 format!("the slot {slot} is already running on {node}")

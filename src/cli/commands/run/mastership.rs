@@ -28,6 +28,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use log::Level;
+use quorate_protocol::signal::killed_by;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
@@ -40,7 +41,7 @@ use quorate_system::installation::with_paths;
 use quorate_wire::control::{Request, Response};
 use quorate_wire::json::milliseconds;
 use quorate_wire::run_session::{KeptRun, ProgramHealth, SpanReport};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGPIPE, SIGQUIT, SIGTERM, SIGWINCH};
 
 use crate::client::Client;
 use crate::commands::run::events::{self, EventSource, RunEvent};
@@ -55,10 +56,12 @@ const POLL_AGAIN: Duration = Duration::from_millis(20);
 
 /// How one execution of the user's program ended.
 enum CommandEnd {
-    /// The program exited by itself, or because of a signal that was forwarded to it.
+    /// The program exited by itself, or because of a forwarded signal or one from elsewhere.
     Exited {
-        /// The exit code.
+        /// The exit code, or 128 plus the number of `signal`.
         code: u8,
+        /// The signal that has killed the program, if one has.
+        signal: Option<u8>,
         /// Whether the program left other processes behind, which were then killed.
         leaves: bool,
     },
@@ -73,10 +76,22 @@ enum CommandEnd {
 }
 
 impl CommandEnd {
+    fn signal(&self) -> Option<u8> {
+        match self {
+            Self::Exited { signal, .. } => *signal,
+            Self::Late | Self::NotBegun | Self::Failed(_) => None,
+        }
+    }
+
     fn failure(&self) -> Option<String> {
         match self {
-            Self::Exited { code: 0, leaves: false } => None,
-            Self::Exited { code: 0, leaves: true } => Some("it went into the background".into()),
+            Self::Exited { signal: Some(number), .. } => {
+                Some(format!("it was {}", killed_by((*number).into())))
+            }
+            Self::Exited { code: 0, leaves: false, .. } => None,
+            Self::Exited { code: 0, leaves: true, .. } => {
+                Some("it went into the background".into())
+            }
             Self::Exited { code, .. } => Some(format!("it exited with code {code}")),
             Self::Late | Self::NotBegun => Some("the node was too busy to run it".into()),
             Self::Failed(message) => Some(message.clone()),
@@ -236,11 +251,17 @@ impl<'a> MasterRun<'a> {
     /// went wrong that the program's own exit code does not show.
     fn report_end(&self, end: CommandEnd) -> u8 {
         match (end, self.exit_signal) {
-            (CommandEnd::Exited { code: 0, leaves: true }, None) => report_error(
+            (CommandEnd::Exited { code: 0, leaves: true, .. }, None) => report_error(
                 "CMD exited and left processes behind, which were stopped: run it in the \
                  foreground",
                 0,
             ),
+            // Like a shell, say nothing about Ctrl-C and about a pipeline whose reader has exited.
+            (CommandEnd::Exited { code, signal: Some(number), .. }, None)
+                if ![SIGINT, SIGPIPE].contains(&number.into()) =>
+            {
+                report_error(&format!("CMD was {}", killed_by(number.into())), code)
+            }
             (CommandEnd::Exited { code, .. }, _) => code,
             (CommandEnd::NotBegun, Some(number)) => events::signal_exit_code(number),
             (CommandEnd::NotBegun, None) => report_error(
@@ -368,8 +389,8 @@ impl<'a> MasterRun<'a> {
 
             let wake = (!is_supervisor_killed).then(|| supervisor.given_up_at());
             match self.event_source.next_event(client.as_mut(), Some(supervisor), wake) {
-                RunEvent::Supervisor(SupervisorEvent::Ended { code, leaves }) => {
-                    end = end.or(Some(CommandEnd::Exited { code, leaves }))
+                RunEvent::Supervisor(SupervisorEvent::Ended { code, signal, leaves }) => {
+                    end = end.or(Some(CommandEnd::Exited { code, signal, leaves }))
                 }
                 RunEvent::Supervisor(SupervisorEvent::Uncontained(why)) => {
                     self.warn_of_cgroup(&why)

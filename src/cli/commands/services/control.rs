@@ -18,8 +18,9 @@ use quorate_wire::services::{ServiceReport, ServiceRequest, ServiceState};
 use super::file::{file_of, read};
 use super::{POLL_EVERY, REQUEST_TIMEOUT, fetch_report, service_name};
 use crate::args::Args;
-use crate::client::{self, ClientError};
+use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::{Parsed, action};
+use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::edit::change::Change;
 use crate::takeover::{Takeover, WATCH_FOR};
 use crate::terminal::console::{Console, Outcome};
@@ -105,6 +106,7 @@ pub(super) fn parse_restart(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         // Note when the current state began, to distinguish it from the state after the restart.
         let old_since = fetch_report(&paths.socket, &name)?.since;
+        check_not_suspended(&paths.socket, &format!("{name} was not restarted"))?;
         if lacks_steps(paths, &name) {
             console
                 .note(&format!("note: {name} has no `run` steps, so quorate restarts no program"));
@@ -144,6 +146,10 @@ fn await_state(
     let mut since_drain = Stopwatch::start();
     let mut was_forced = false;
     loop {
+        if expected == ServiceState::Running {
+            check_not_suspended(socket, &format!("{name} will start when the maintenance ends"))?;
+        }
+
         let service = fetch_report(socket, name)?;
         let is_new_state = old_since.is_none() || service.since != old_since;
 
@@ -185,6 +191,14 @@ fn await_state(
 
         pause(POLL_EVERY);
     }
+}
+
+/// Fails during `quorate maintenance on --stop`, with a message that begins with `consequence`.
+fn check_not_suspended(socket: &ResolvedPath, consequence: &str) -> Result<(), Failure> {
+    if client::status(socket, ANSWER_LIMIT)?.suspended.is_none() {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::TryAgain, format!("{consequence}: {STOPPED_FOR_MAINTENANCE}")))
 }
 
 /// Watches a service that has just started, and fails if it does not stay up. The state `Running`

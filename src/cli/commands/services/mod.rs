@@ -165,7 +165,8 @@ pub(super) const START: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     flags: &[DRY_RUN, WAIT],
     about: "Waits up to two minutes until the service is running, and fails if the service\n\
-            crashes within five seconds after that.",
+            crashes within five seconds after that. During `maintenance on --stop`, exits\n\
+            with 75 at once; the service then starts when the maintenance ends.",
     exits: STOP_START_EXITS,
     access: Access::Remote,
     examples: "quorate service start web",

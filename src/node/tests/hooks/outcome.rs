@@ -25,7 +25,7 @@ fn each_hook_exit_is_reported_with_an_event_code_and_a_reason() {
         (
             HookExit::Signal(11),
             Code::HookFailed,
-            "hook master failed: killed by signal 11 (last line: no route)",
+            "hook master failed: killed by signal 11 (SIGSEGV) (last line: no route)",
         ),
         (
             HookExit::TimedOut,

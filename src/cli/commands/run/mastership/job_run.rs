@@ -77,7 +77,8 @@ impl MasterRun<'_> {
 
         // Build the result for the cluster's record. `add_output` may change its code.
         let took_ms = milliseconds(quorate_supervisor::now().waited_since(started));
-        let mut ended = RunEnd { code: program_code, took_ms, output: Vec::new() };
+        let signal = if program_code.is_some() { end.signal() } else { None };
+        let mut ended = RunEnd { code: program_code, signal, took_ms, output: Vec::new() };
         if let Some(tail) = &mut tail {
             tail.close();
             self.add_output(client, tail, &mut ended);
@@ -211,7 +212,7 @@ impl MasterRun<'_> {
 
             let wake = next_request_at.map_or(limit, |at| at.earliest(limit));
             match self.event_source.next_event(client.as_mut(), None, Some(wake)) {
-                RunEvent::Daemon(Response::Job { verdict: JobVerdict::Done }) => return true,
+                RunEvent::Daemon(Response::Job { verdict: JobVerdict::Done, .. }) => return true,
                 RunEvent::Daemon(Response::Job { .. }) => {
                     next_request_at = Some(quorate_supervisor::now().after(ASK_AGAIN));
                 }
