@@ -282,7 +282,7 @@ impl StepRun {
             Task::Check => {
                 self.requested_check.take_if(|it| *it == RequestedCheck::Running);
                 if failure.is_none() && self.applied.step.unit().is_some() {
-                    self.follow_unit(last_line.as_deref().and_then(UnitActivity::parse));
+                    self.follow_unit(last_line.as_deref().and_then(UnitActivity::parse), now);
                 } else {
                     self.count_check(failure);
                 }
@@ -311,12 +311,17 @@ impl StepRun {
     }
 
     /// Handles a check that has found no fault with the step's unit.
-    fn follow_unit(&mut self, activity: Option<UnitActivity>) {
+    fn follow_unit(&mut self, activity: Option<UnitActivity>, now: Moment) {
         match activity {
-            Some(UnitActivity::Running { start_time, respawns }) => {
-                self.unit_restarts.respawns = respawns;
-                self.unit_restarts.note_running(start_time);
-                self.count_check(None);
+            Some(UnitActivity::Running(unit)) => {
+                self.unit_restarts.note_running(unit, now);
+                match self.unit_restarts.crash_loop() {
+                    Some(why) if !self.applied.step.recycles() => {
+                        self.is_verified = false;
+                        self.fail_by(FailureCause::WentDown, &why);
+                    }
+                    Some(_) | None => self.count_check(None),
+                }
             }
             Some(UnitActivity::Stopping { elapsed }) => {
                 self.follow_transition(UnitTransition::Stopping, elapsed)

@@ -31,6 +31,7 @@ use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::init::Init;
+use quorate_system::procfs::Process;
 use quorate_wire::environment;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -103,14 +104,15 @@ impl Unit<'_> {
 
         let start_time = states.iter().filter_map(|it| it.start_time).max().unwrap_or(0);
         let respawns = states.iter().map(|it| it.respawns).max().unwrap_or(0);
+        let program_start = states.iter().filter_map(|it| it.program_start).max().unwrap_or(0);
         self.expect_running(states)?;
-        Ok(UnitActivity::Running { start_time, respawns })
+        Ok(UnitActivity::Running(RunningUnit { start_time, respawns, program_start }))
     }
 
     fn states(self, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
         match self.init {
             Init::Systemd => systemd::states(self.name, planned_exit_after),
-            Init::OpenRc => openrc::states(self.name),
+            Init::OpenRc => openrc::states(self.name, planned_exit_after),
             Init::Runit => Ok(vec![runit::state(self.name)?]),
         }
     }
@@ -258,13 +260,7 @@ impl Unit<'_> {
 /// The state of a unit that has no fault. The helper process prints it for the runner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum UnitActivity {
-    /// `start_time` grows when the unit or a part is restarted on request. It is zero if the init
-    /// system does not show that.
-    Running {
-        start_time: u64,
-        /// The highest `MemberState::respawns` of the unit and its parts.
-        respawns: u64,
-    },
+    Running(RunningUnit),
     /// The stop has taken at least `elapsed` so far.
     Stopping {
         elapsed: Duration,
@@ -272,11 +268,20 @@ pub(super) enum UnitActivity {
     Starting,
 }
 
+/// What shows the restarts of a running unit. Each field is the highest value of the same field of
+/// `MemberState` among the unit and its parts, or zero if the init system shows none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct RunningUnit {
+    pub(super) start_time: u64,
+    pub(super) respawns: u64,
+    pub(super) program_start: u64,
+}
+
 impl UnitActivity {
     pub(super) fn line(self) -> String {
         match self {
-            Self::Running { start_time, respawns } => {
-                format!("running since {start_time}/{respawns}")
+            Self::Running(RunningUnit { start_time, respawns, program_start }) => {
+                format!("running since {start_time}/{respawns}/{program_start}")
             }
             Self::Stopping { elapsed } => format!("stopping for {}", elapsed.as_millis()),
             Self::Starting => "starting".to_owned(),
@@ -286,11 +291,13 @@ impl UnitActivity {
     pub(super) fn parse(line: &str) -> Option<Self> {
         match line.rsplit_once(' ') {
             Some(("running since", numbers)) => {
-                let (time, respawns) = numbers.split_once('/')?;
-                Some(Self::Running {
-                    start_time: time.parse().ok()?,
+                let (start_time, rest) = numbers.split_once('/')?;
+                let (respawns, program_start) = rest.split_once('/')?;
+                Some(Self::Running(RunningUnit {
+                    start_time: start_time.parse().ok()?,
                     respawns: respawns.parse().ok()?,
-                })
+                    program_start: program_start.parse().ok()?,
+                }))
             }
             Some(("stopping for", ms)) => {
                 Some(Self::Stopping { elapsed: Duration::from_millis(ms.parse().ok()?) })
@@ -350,6 +357,9 @@ struct MemberState {
     start_time: Option<u64>,
     /// How often the program was started again after an exit. Only systemd reports this.
     respawns: u64,
+    /// When the process that runsv or supervise-daemon supervises was started, in clock ticks since
+    /// boot. Neither keeps a lasting count of respawns, so only a later value reveals one.
+    program_start: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -423,6 +433,13 @@ fn depends_on_quorate(name: &str) -> String {
         "{name} depends on quorate, so a restart of quorate would start it on a node that is not \
          master: remove that dependency"
     )
+}
+
+/// Returns when the process `pid` was started, in clock ticks since boot, or `None` if it has exited.
+fn start_of(pid: i32) -> Result<Option<u64>, String> {
+    let found =
+        Process::read(pid).map_err(|error| format!("cannot read process {pid}: {error}"))?;
+    Ok(found.filter(|it| !it.is_dead()).map(|it| it.started))
 }
 
 /// Returns the processes in a control group and its descendants. The list is empty if the group

@@ -24,8 +24,8 @@ use rustix::process::Signal;
 
 use super::{
     MemberState, OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate,
-    failure_text, has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot,
-    stdout, succeeds,
+    failure_text, has_no_parts, missing, outlives, processes_in, signal_all, stamp, start_of,
+    starts_at_boot, stdout, succeeds,
 };
 
 // The exit codes of `rc-service NAME status` (openrc-run(8), sh/supervise-daemon.sh).
@@ -102,12 +102,23 @@ fn lock_file(name: &str) -> String {
     format!("/run/openrc/exclusive/{name}")
 }
 
-/// Returns the states of the service and of each of its parts.
-pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
+/// Returns the states of the service and of each of its parts. `planned_exit_after` is zero if the
+/// program may exit at any time (R295).
+pub(super) fn states(name: &str, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
     let mut states = Vec::new();
     for name in family(name)? {
-        let state = state(&name)?;
+        let mut state = state(&name)?;
         let transition = transition(&name);
+
+        // The service stays "started" during its `respawn_delay`, because `status` looks only at
+        // supervise-daemon itself (`supervise_status` in sh/supervise-daemon.sh).
+        let child = supervised_child(&name);
+        let program_start = child.map(start_of).transpose()?.flatten();
+        let awaits_respawn = child.is_some() && program_start.is_none();
+        if state == UnitState::Running && awaits_respawn && !planned_exit_after.is_zero() {
+            state = UnitState::Changing;
+        }
+
         states.push(MemberState {
             state,
             transition,
@@ -115,10 +126,20 @@ pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
             has_crashed: state == UnitState::Crashed && transition.is_none(),
             start_time: start_time(&name),
             respawns: 0,
+            program_start,
             name,
         });
     }
     Ok(states)
+}
+
+/// Returns the id of the process that supervise-daemon has last started for the service.
+///
+/// Each new child records its id, which stays there after its exit (`child_process` in
+/// supervise-daemon.c). The value `start_count` is no count of all respawns, because each
+/// `respawn_period` resets it (`supervisor` in the same file).
+fn supervised_child(name: &str) -> Option<i32> {
+    option(name, "child_pid")?.parse().ok()
 }
 
 /// Returns the phase of a stop or start in progress. Without the lock or a process, the state is
@@ -148,7 +169,7 @@ fn state_link(name: &str, state: &str) -> PathBuf {
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
-    Ok(states(name)?.iter().all(|it| it.state == UnitState::Stopped))
+    Ok(states(name, Duration::ZERO)?.iter().all(|it| it.state == UnitState::Stopped))
 }
 
 /// Returns the other services that start and stop together with the service `name` (its *parts*),
@@ -412,7 +433,7 @@ fn has_default_status(name: &str) -> bool {
     !status_functions.iter().chain(&foreign_supervisors).any(|mark| compact_code.contains(mark))
 }
 
-/// Returns a fingerprint of everything that determines the result of [`state`]. Returns `None` if
+/// Returns a fingerprint of everything that determines the result of [`states`]. Returns `None` if
 /// the result depends on more than files and known processes.
 pub(super) fn traces(name: &str) -> Option<String> {
     if !has_default_status(name) {
@@ -426,7 +447,8 @@ pub(super) fn traces(name: &str) -> Option<String> {
     // For a started service, the fingerprint covers only the main daemon processes, because their
     // workers come and go all the time.
     let processes = if is_in("started") {
-        format!("{:?}", daemons(name)?)
+        let program_start = supervised_child(name).map(start_of).transpose().ok()?;
+        format!("{:?} {program_start:?}", daemons(name)?)
     } else {
         format!("{:?}", processes(name).ok()?)
     };

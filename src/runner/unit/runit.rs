@@ -21,7 +21,7 @@ use rustix::process::Signal;
 use self::old_session::Session;
 use super::{
     KILLED_WITHIN, MemberState, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text,
-    missing, repeat, signal_all, starts_at_boot, stdout, succeeds,
+    missing, repeat, signal_all, start_of, starts_at_boot, stdout, succeeds,
 };
 
 /// If a service's process is at least this many seconds old when `sv start` gives up, it has stayed
@@ -75,6 +75,7 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
         has_crashed: state == UnitState::Crashed,
         start_time: None,
         respawns: 0,
+        program_start: None,
     };
 
     // A new runsv starts a second copy by itself, unless the service has a `down` file.
@@ -93,7 +94,16 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
 
     // `sv restart` and `sv down` set this flag until the process exits (`stopservice` in runsv.c).
     let transition = status_line.contains("got TERM").then_some(UnitTransition::Stopping);
-    Ok(member(state, transition))
+    let program_start = pid_in(&status_line).map(start_of).transpose()?.flatten();
+    Ok(MemberState { program_start, ..member(state, transition) })
+}
+
+/// Parses the process id from a status line such as `run: NAME: (pid 7) 8s`. runsv forks a new
+/// process for each start of `run`, and `sv hup` keeps the process (`startservice` and `ctrl` in
+/// runsv.c).
+fn pid_in(status_line: &str) -> Option<i32> {
+    let (_, rest) = status_line.split_once("(pid ")?;
+    rest.split_once(')')?.0.parse().ok()
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {

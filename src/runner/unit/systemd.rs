@@ -90,6 +90,7 @@ pub(super) fn states(name: &str, planned_exit_after: Duration) -> Result<Vec<Mem
             has_crashed: member.has_crashed() && transition.is_none() && !is_unit_stopping,
             start_time: member.requested_start_time(),
             respawns: member.respawns(),
+            program_start: None,
         }
     };
 

@@ -23,6 +23,7 @@ mod shipped_services;
 mod shutdown;
 mod service_hook;
 mod unit_cost;
+mod unit_crashes;
 mod unit_logs;
 mod unit_parts;
 mod unit_restarts;
