@@ -35,6 +35,8 @@ pub enum Operand {
     One(&'static str),
     /// At most one operand.
     Optional(&'static str),
+    /// Exactly two operands.
+    Two(&'static str, &'static str),
     /// One required operand, followed by an optional one. The strings are their placeholders in the
     /// help.
     OneOrTwo(&'static str, &'static str),

@@ -18,6 +18,7 @@ use quorate_settings::paths::{Flags, Paths, ResolvedPath};
 use quorate_settings::timing::PRESETS;
 use quorate_wire::codes::Code;
 use quorate_wire::control::{DocumentReport, Request};
+use quorate_wire::service_programs::ProgramSignal;
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group, set, wait};
@@ -122,10 +123,12 @@ impl LineState {
             (
                 Operand::One(name)
                 | Operand::Optional(name)
+                | Operand::Two(name, _)
                 | Operand::OneOrTwo(name, _)
                 | Operand::OneThenMany(name, _),
                 0,
             )
+            | (Operand::Two(_, name), 1)
             | (Operand::Many(name) | Operand::OneThenMany(_, name), _) => name,
             _ => "",
         }
@@ -318,6 +321,11 @@ impl Candidates<'_> {
                 let status = client::status(&state.socket(paths), DAEMON_TIMEOUT);
                 for service in status.iter().flat_map(|status| &status.services) {
                     self.add(&service.name, "a service");
+                }
+            }
+            "SIGNAL" => {
+                for signal in ProgramSignal::ALL {
+                    self.add(&signal.name(), "a signal");
                 }
             }
             "COMMAND" => self.add_commands(),

@@ -39,8 +39,9 @@ pub static GUESSES: &[Guess] = &[
          To {} the daemon: {control}",
     ),
     guess(
-        "service reload",
-        "To reload a unit such as nginx, on the master: {reload unit}\n\
+        "service reload|hup|kill",
+        "To reload the program of a service: quorate service signal NAME HUP\n\
+         To reload a unit such as nginx, on the master: {reload unit}\n\
          To restart the programs of a service: quorate service restart NAME\n\
          After you have edited a service file: {reload}",
     ),

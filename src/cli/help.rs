@@ -87,6 +87,7 @@ impl CommandSpec {
             Operand::None => None,
             Operand::One(name) => Some(name.to_owned()),
             Operand::Optional(name) => Some(format!("[{name}]")),
+            Operand::Two(first, second) => Some(format!("{first} {second}")),
             Operand::OneOrTwo(first, second) => Some(format!("{first} [{second}]")),
             Operand::OneThenMany(first, rest) => Some(format!("{first} [{rest}...]")),
             Operand::Many(name) => Some(format!("[{name}...]")),

@@ -147,6 +147,7 @@ impl CommandLine {
             Operand::None
             | Operand::One(_)
             | Operand::Optional(_)
+            | Operand::Two(..)
             | Operand::OneOrTwo(..)
             | Operand::OneThenMany(..)
             | Operand::Many(_)
@@ -218,7 +219,7 @@ impl CommandLine {
         let max_operands = match self.spec.map_or(Operand::None, |spec| spec.operand) {
             Operand::None => 0,
             Operand::One(_) | Operand::Optional(_) => 1,
-            Operand::OneOrTwo(..) => 2,
+            Operand::Two(..) | Operand::OneOrTwo(..) => 2,
             Operand::OneThenMany(..)
             | Operand::Many(_)
             | Operand::Trailing(_)

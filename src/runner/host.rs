@@ -81,6 +81,11 @@ impl Host {
         self.services.values().filter_map(|hosted| hosted.service.as_ref())
     }
 
+    /// Returns the runs of the steps of the service `name`, in the order of their starts.
+    pub(super) fn runs_of(&self, name: &str) -> impl Iterator<Item = &StepRun> {
+        self.runs.values().filter(move |run| run.service_name() == name)
+    }
+
     /// Sets the definition of the service `name`, or removes it if `new` is `None`. Unchanged
     /// probes keep running.
     pub(super) fn define(&mut self, name: &str, new: Option<Service>) {

@@ -43,6 +43,7 @@ mod host;
 mod addresses;
 mod launcher;
 mod step;
+mod signalling;
 mod probes;
 mod probe_program;
 pub mod helper;
@@ -455,7 +456,8 @@ impl Runner {
 
     /// Sends a report of the state machine to the daemon, together with the examiner's results.
     fn report(&mut self, report: RunnerReport) {
-        let mut report = RunnerReport { examination: Box::new(self.examiner.results()), ..report };
+        let examination = Box::new(self.examiner.results());
+        let mut report = RunnerReport { examination, can_signal: true, ..report };
         self.reported = Some(report.clone());
         // A defect, such as a missing program, is reported as an *obstacle*, which makes this node
         // unfit to be master. Skip that if this node is master already: it would have to step down,
@@ -696,6 +698,11 @@ impl Runner {
                     None => Err("the service has no valid file".to_owned()),
                 };
                 self.link.send(&RunnerMessage::Text { number, text });
+            }
+            RunnerOrder::Programs { number, query, expires } => {
+                let node = &self.machine.situation().node;
+                let outcome = signalling::answer(&query, expires.into(), &self.host, node);
+                self.link.send(&RunnerMessage::Programs { number, outcome });
             }
         }
     }

@@ -199,6 +199,8 @@ pub(super) struct StepRun {
     notice: Option<StopNotice>,
     /// The supervisor's process id, until the process has been reaped.
     pid: Option<Pid>,
+    /// The id and the start time of the main process of a `command` step, which may have exited.
+    program: Option<(i32, u64)>,
     /// A supervisor that the runner has given up on. It is kept here until `Host` kills it.
     abandoned: Option<HookSupervisorHandle>,
     stage: Stage,
@@ -281,6 +283,7 @@ impl StepRun {
             supervisor: Supervisor::Launching(launch, now.after(START_TIMEOUT)),
             notice: None,
             pid: None,
+            program: None,
             abandoned: None,
             stage: Stage::Preparing,
             is_ready: false,
@@ -452,6 +455,13 @@ impl StepRun {
         &self.applied.context.service
     }
 
+    /// Returns the step, and the id and the start time of its main process, if this is a `command` that
+    /// the master has started.
+    pub(super) fn master_program(&self) -> Option<(&Step, (i32, u64))> {
+        let id = self.program?;
+        (self.applied.context.role == Role::Master).then_some((&self.applied.step, id))
+    }
+
     /// Runs the `stop` program of a cleanup, as soon as the supervisor accepts commands.
     fn drive_cleanup(&mut self, host: &StepHost) {
         if self.is_ready && self.stage == Stage::Preparing {
@@ -481,6 +491,7 @@ impl StepRun {
     /// Handles a report from the supervisor of a `command` step.
     fn on_command_event(&mut self, event: SupervisorEvent) {
         match event {
+            SupervisorEvent::Spawned(id) => self.program = Some(id),
             // The end of the program is expected if a stop was requested.
             SupervisorEvent::Ended { .. } | SupervisorEvent::Ending if self.wants_stop => {}
             // The program has exited successfully but left processes behind, as a forking daemon

@@ -71,6 +71,8 @@ pub fn check_cgroup() -> io::Result<()> {
 /// An event that a run supervisor reports about its program, CMD.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SupervisorEvent {
+    /// The process that becomes CMD's main process has this id and start time.
+    Spawned((i32, u64)),
     /// The main process of CMD has exited.
     Ended {
         /// The exit code.
@@ -262,6 +264,9 @@ impl RunSupervisorHandle {
             }
             ChannelMessage::Received(RunReport::Uncontained { words }) => {
                 Some(SupervisorEvent::Uncontained(words))
+            }
+            ChannelMessage::Received(RunReport::Spawned { id }) => {
+                Some(SupervisorEvent::Spawned(id))
             }
             ChannelMessage::Received(RunReport::Ending) => Some(SupervisorEvent::Ending),
             ChannelMessage::Received(RunReport::TooLate) => Some(SupervisorEvent::TooLate),

@@ -69,6 +69,11 @@ pub(crate) enum RunCommand {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RunReport {
+    /// The process that becomes CMD's main process has been created.
+    Spawned {
+        /// The process id and the start time, which together identify the process.
+        id: (i32, u64),
+    },
     /// The main process of CMD has ended.
     Ended {
         /// The exit code, or 128 plus the signal number if a signal terminated the process.

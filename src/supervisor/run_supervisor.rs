@@ -152,6 +152,15 @@ impl<'a> RunSupervisor<'a> {
             log_no_cgroup(&why);
         }
 
+        // Only this process can reap its child, so the id cannot have been reused yet.
+        match Process::read(main.as_raw_nonzero().get()) {
+            Ok(Some(process)) => {
+                channel.send(&RunReport::Spawned { id: process.id() });
+            }
+            Ok(None) => log::debug!("/proc hides the program"),
+            Err(error) => log::debug!("cannot read the program's entry in /proc: {error}"),
+        }
+
         Ok(Some(Self {
             channel,
             base,

@@ -217,6 +217,7 @@ impl WebInterface {
             | PeerAnswer::TimeZone(_)
             | PeerAnswer::Time(_)
             | PeerAnswer::ServiceFiles(_)
+            | PeerAnswer::ServicePrograms(_)
             | PeerAnswer::Refused(_)
             | PeerAnswer::Unavailable(_)) => Err(other.into_failure()),
         }

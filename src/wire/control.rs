@@ -9,6 +9,7 @@ pub use crate::history::ReignReport;
 use crate::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
 pub use crate::reports::*;
 use crate::run_session::{GrantReport, KeptRun, MomentReport, RunWhile, SpanReport};
+use crate::service_programs::ProgramAnswer;
 use crate::services::{FileAnswer, RunnerOrder, ServiceRequest};
 use crate::web::WebReport;
 
@@ -229,6 +230,8 @@ pub enum Response {
     Web(WebReport),
     /// The response to `ServiceRequest::Fetch`.
     ServiceFiles { files: FileAnswer },
+    /// The response to `ServiceRequest::Programs`.
+    Programs { programs: ProgramAnswer },
     /// Tells the client to stop the program that `Granted` allowed. The client confirms with
     /// `Request::Gone`.
     Stop {

@@ -31,6 +31,7 @@ pub mod run_session;
 pub mod programs;
 pub mod services;
 pub mod service_failure;
+pub mod service_programs;
 pub mod http;
 pub mod join;
 pub mod roll_call;

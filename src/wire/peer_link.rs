@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{WireError, quoted};
 use crate::jobs::{JobChange, UtcOffsets};
+use crate::service_programs::{ProgramAnswer, ProgramQuery};
 use crate::services::{FileAnswer, FileQuery, NodeServices};
 
 /// The ALPN protocol id of the sessions that carry this module's requests. If the peer's release
@@ -29,6 +30,9 @@ pub enum PeerServiceRequest {
     Services(NodeServices),
     /// Asks the master to restart the service with this name.
     RestartService(String),
+    /// Asks the master to list or signal the programs of a service. `author` is the requesting user,
+    /// for the history.
+    ServicePrograms { query: ProgramQuery, author: String },
     /// Asks for the names or the text of service files. Every node answers this request, not only
     /// the master.
     ServiceFiles(FileQuery),
@@ -70,6 +74,8 @@ pub enum PeerAnswer {
     Time(WallTime),
     /// The answer to `PeerServiceRequest::ServiceFiles`.
     ServiceFiles(FileAnswer),
+    /// The answer to `PeerServiceRequest::ServicePrograms`.
+    ServicePrograms(ProgramAnswer),
     /// The request is rejected. The string gives the reason.
     Refused(String),
     /// The request cannot be handled at the moment. The string gives the reason.

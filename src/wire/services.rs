@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::run_session::MomentReport;
 use crate::service_failure::ServiceFailure;
+use crate::service_programs::{ProgramOutcome, ProgramQuery};
 pub use quorate_protocol::runner::messages::{
     AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase,
     RunnerReport, RunnerUndo, ServiceState, Situation,
@@ -56,6 +57,9 @@ pub enum ServiceRequest {
     /// Asks the master to restart the named service. The daemon answers with `Response::Taken` once
     /// the restart has begun.
     Restart(String),
+    /// Asks the master to list or signal the programs of a service. The daemon answers with
+    /// `Response::Programs`.
+    Programs(ProgramQuery),
     /// Reports that `quorate service test` has run the steps of the service `name` successfully on
     /// this node. `digest` identifies the tested version of the service file. The daemon answers
     /// with `Response::Taken` once the runner has cleared the service's last failure.
@@ -148,6 +152,12 @@ pub enum RunnerOrder {
     /// Asks for the text of the service file `name`. The runner answers with a
     /// `RunnerMessage::Text` that has the same `number`.
     SendText { number: u64, name: String },
+    /// Orders the runner to list or signal the programs of a service, unless it reads the order after
+    /// `expires`. The runner answers with a `RunnerMessage::Programs` that has the same `number`.
+    ///
+    /// An older runner would disconnect on receiving this order. So the daemon sends it only to a
+    /// runner that has reported [`RunnerReport::can_signal`].
+    Programs { number: u64, query: ProgramQuery, expires: MomentReport },
 }
 
 /// A message from the service runner to the daemon.
@@ -165,6 +175,8 @@ pub enum RunnerMessage {
     },
     /// The answer to the `RunnerOrder::SendText` that has the same `number`.
     Text { number: u64, text: Result<String, String> },
+    /// The answer to the `RunnerOrder::Programs` that has the same `number`.
+    Programs { number: u64, outcome: ProgramOutcome },
 }
 
 /// The state of the services on one node, as that node has reported it to the master. Some fields

@@ -18,10 +18,11 @@ use crate::lab::support::previous_release;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::cluster_timing::DEAD_AFTER_MS;
-use crate::support::command::{QUORATE, must, run};
+use crate::support::command::{QUORATE, Running, must, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
+use crate::support::services::{ServiceCluster, is_ready};
 use crate::support::shop::{Shop, await_recorded_delivery};
 use crate::support::skipping::{NO_OLD_RELEASE, skip};
 
@@ -380,6 +381,48 @@ fn the_state_stored_by_the_first_published_build_is_still_fully_usable() {
     let restored = new_node("alpha", 9);
     restored.identify(&[]);
     restored.ask(&["restore", place.path().join("shop.backup").to_str().unwrap()]).printed();
+}
+
+#[test]
+fn a_signal_through_an_older_master_or_daemon_fails_with_the_advice_to_upgrade() {
+    with_each_older(|older| {
+        let mut scene = ServiceCluster::of(founded_with_older(older, &["alpha", "bravo"], "never"));
+        (0..3).for_each(|index| scene.define(index, "web", "run: {command: [STEP, a, stay]}"));
+        scene.cluster.start();
+        scene.cluster.await_settled();
+        scene.cluster.hand_to("alpha");
+        scene.until(2, "web runs on alpha", |web| {
+            is_ready(web) && web.node.as_deref() == Some("alpha")
+        });
+
+        let signal = ["service", "signal", "web", "HUP"];
+        scene.node(2).ask(&signal).refused(1, &["alpha, runs an earlier release", "upgrade it"]);
+        let socket = format!("QUORATE_SOCKET={}", scene.node(0).socket().display());
+        run(&[], [["env", &socket, QUORATE].as_slice(), &signal].concat())
+            .refused(1, &["the daemon runs an older release"]);
+    });
+}
+
+#[test]
+fn a_signal_is_not_passed_to_an_older_service_runner() {
+    with_each_older(|older| {
+        let mut scene = ServiceCluster::new();
+        scene.cluster.start();
+        scene.cluster.await_settled();
+        scene.cluster.hand_to("alpha");
+        let alpha = scene.node(0);
+
+        let mut line = alpha.line(&["service-runner"]);
+        line[0] = older.into();
+        let state = line.iter().position(|word| word == "--state-dir").unwrap() + 1;
+        line[state] = scene.file("runner").into();
+        scene.define(0, "web", "run: {command: [STEP, a, stay]}");
+        let _runner = Running::start(&[], line, fs::File::create(scene.file("log")).unwrap());
+        scene.until(0, "web runs", |web| web.state == ServiceState::Running);
+
+        let refusal = ["the service runner is of an earlier release"];
+        alpha.ask(&["service", "signal", "web", "HUP"]).refused(1, &refusal);
+    });
 }
 
 #[test]

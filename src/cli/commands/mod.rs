@@ -138,6 +138,7 @@ static COMMANDS: &[CommandSpec] = &[
     services::STOP,
     services::START,
     services::RESTART,
+    services::SIGNAL,
     jobs::LIST,
     jobs::SHOW,
     jobs::FORGET,

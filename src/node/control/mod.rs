@@ -51,6 +51,7 @@ use quorate_wire::control::{ErrorReport, KeyReport, Request, Response};
 use quorate_wire::control_frame::{self, ControlFrameError};
 use quorate_wire::json::milliseconds;
 use quorate_wire::run_session::RunWhile;
+use quorate_wire::service_programs::ProgramQuery;
 use quorate_wire::services::{FileQuery, ServiceRequest};
 
 use crate::control::client_limit::{ClientLimit, ClientSlot};
@@ -293,6 +294,9 @@ impl Control {
                 Ok(Request::Service { request: ServiceRequest::Stopped { run } }) => {
                     send(stream, &self.note_stopped_step(stream, run))?;
                 }
+                Ok(Request::Service { request: ServiceRequest::Programs(query) }) => {
+                    send(stream, &self.ask_programs(self.byline(stream, remote), &query))?;
+                }
                 Ok(Request::ConfirmFenced { node }) => {
                     send(stream, &self.confirm_fenced(self.byline(stream, remote), &node))?;
                 }
@@ -427,7 +431,9 @@ impl Control {
             | Request::Monitor { .. }
             | Request::Web {}
             | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Fetch { .. } }
-            | Request::Service { request: ServiceRequest::Stopped { .. } }
+            | Request::Service {
+                request: ServiceRequest::Stopped { .. } | ServiceRequest::Programs(_),
+            }
             | Request::ConfirmFenced { .. }
             | Request::Edit { .. } => {
                 unreachable!("this request needs a streaming connection")
@@ -441,6 +447,14 @@ impl Control {
             Some(Ok(report)) => Response::Key(Box::new(report)),
             Some(Err(error)) => refusal(&error.to_string()),
             None => refusal("this daemon has no node key"),
+        }
+    }
+
+    fn ask_programs(&self, byline: Option<Byline>, query: &ProgramQuery) -> Response {
+        let author = byline.as_ref().map_or("an operator", Byline::author);
+        match self.services() {
+            Ok(services) => Response::Programs { programs: services.ask_programs(query, author) },
+            Err(why) => refusal(&why),
         }
     }
 

@@ -10,6 +10,7 @@ use quorate_settings::yaml_edit::{self, YamlEdit};
 use quorate_settings::{cluster, masks};
 use quorate_wire::control::Request;
 use quorate_wire::jobs::JobChange;
+use quorate_wire::service_programs::ProgramAction;
 use quorate_wire::services::ServiceRequest;
 
 use crate::extension::Extension;
@@ -44,6 +45,10 @@ pub fn needed(
         | Request::ConfirmFenced { .. }
         | Request::StepDown { .. }
         | Request::Online { .. } => Some(Permission::Operate),
+        Request::Service { request: ServiceRequest::Programs(query) } => match query.action {
+            ProgramAction::List => Some(Permission::Read),
+            ProgramAction::Signal(_) => Some(Permission::Operate),
+        },
         // An edit that only sets or clears temporary overrides, such as `standby`, is routine
         // operation.
         Request::Edit { body, .. } if changes_only_overrides(committed, body, extensions) => {

@@ -20,6 +20,7 @@ mod readings;
 mod missing;
 pub(crate) mod missing_address;
 mod sharing;
+mod signalling;
 mod older_nodes;
 pub mod report;
 pub(crate) mod child;
@@ -49,6 +50,7 @@ use quorate_system::thread::{lock, spawn};
 use quorate_system::trusted_path::UntrustedPath;
 use quorate_wire::markers::FILE_UNREAD;
 use quorate_wire::peer_link::{PeerAnswer, PeerServiceRequest};
+use quorate_wire::service_programs::ProgramOutcome;
 use quorate_wire::services::{
     LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
     ServiceReport, ServiceState,
@@ -77,7 +79,7 @@ const INIT_RUNNER: &str = "a service runner that the init system starts cannot r
 
 /// The daemon's handle for service management, which all of its threads share.
 ///
-/// The lock order is `text_requests`, `reporting` or `child`, then `state`, then the driver's lock. The
+/// The lock order is `runner_requests`, `reporting` or `child`, then `state`, then the driver's lock. The
 /// subscriber that `start` registers with the driver must therefore never lock `state`.
 #[derive(Debug)]
 pub struct Services {
@@ -98,9 +100,9 @@ pub struct Services {
     state: Mutex<State>,
     /// Notified when a message from the service runner has changed `state`.
     reported: Condvar,
-    /// The number of requests for a service file's text that were sent to the runner. This lock is
-    /// held for a whole request, and is taken before `state`.
-    text_requests: Mutex<u64>,
+    /// The number of requests for a file's text or about programs that were sent to the runner. This
+    /// lock is held for a whole request, and is taken before `state`.
+    runner_requests: Mutex<u64>,
     /// Wakes the thread that is connected to the service runner, when there is something to send.
     session_waker: Arc<Waker>,
     /// Wakes the thread that compares this node's services with the service record.
@@ -128,6 +130,7 @@ pub struct Services {
 /// | `does_runner_hang` | set by `ping`, cleared by `apply_report` and `detach` |
 /// | `orders` | filled by any thread; emptied by the session, which sends them, and by `detach` |
 /// | `text_answer` | set by the session, taken by `text_in_force` in `sharing` |
+/// | `program_outcome` | set by the session, taken by `ask_runner` in `signalling` |
 /// | `abandoned_steps` | set by `start`, cleared by `apply_report` or `apply_confirmation` |
 #[derive(Debug, Default)]
 struct State {
@@ -169,6 +172,8 @@ struct State {
     /// The service runner's latest answer to a request for a file's text, with the number of that
     /// request.
     text_answer: Option<(u64, Result<String, String>)>,
+    /// The same for a request about the programs of a service.
+    program_outcome: Option<(u64, ProgramOutcome)>,
     /// Until this deadline, a service runner that is still starting does not make this node unfit
     /// to be master. Without this grace period, adding the first service would move mastership to
     /// another node.
@@ -257,7 +262,7 @@ impl Services {
             marker: CleanupMarker::read(&paths.state_dir.path),
             state: Mutex::default(),
             reported: Condvar::new(),
-            text_requests: Mutex::default(),
+            runner_requests: Mutex::default(),
             session_waker,
             comparison_waker,
             record: Mutex::default(),
@@ -447,6 +452,9 @@ impl Services {
                 comparison::record(&self.driver, peer, theirs).map_err(|why| why.to_string())
             }
             PeerServiceRequest::RestartService(name) => self.restart_here(name),
+            PeerServiceRequest::ServicePrograms { query, author } => {
+                return PeerAnswer::ServicePrograms(self.answer_programs(&query, &author));
+            }
             PeerServiceRequest::ServiceFiles(query) => {
                 let answer = self.share(peer, query);
                 return answer.map_or_else(PeerAnswer::Unavailable, PeerAnswer::ServiceFiles);
@@ -458,27 +466,29 @@ impl Services {
     /// Orders the local service runner to restart the service `name`. Fails unless this node is the
     /// acting master.
     fn restart_here(&self, name: String) -> Result<(), String> {
+        self.check_runs_here(&name)?;
+        self.order(&mut self.lock(), RunnerOrder::Restart(name))
+    }
+
+    /// Fails unless this node is the acting master, and should be running the service `name`.
+    fn check_runs_here(&self, name: &str) -> Result<(), String> {
         let own = self.own_services();
         let node = self.driver.name();
         let committed = self.driver.committed();
-        let is_stopped = ClusterDocument::of(&committed).stopped_services.contains(&name);
-        let is_removed = self.record_in(&committed).removed().any(|it| *it == name);
+        let is_stopped = ClusterDocument::of(&committed).stopped_services.contains(name);
+        let is_removed = self.record_in(&committed).removed().any(|it| it == name);
 
-        let mut state = self.lock();
-        if own.term == NOT_ACTING || state.orders.len() >= ORDERS_MAX {
+        if own.term == NOT_ACTING {
             return Err(format!("{node} does not act as master now: try again"));
         }
         if is_stopped {
             return Err(format!("{name} is stopped: start it with quorate service start {name}"));
         }
-        if is_removed || own.services.get(&name).is_none_or(|it| it.digest.is_none()) {
+        if is_removed || own.services.get(name).is_none_or(|it| it.digest.is_none()) {
             return Err(format!(
                 "the master, {node}, does not run that service: see `quorate service list`"
             ));
         }
-
-        state.orders.push(RunnerOrder::Restart(name));
-        self.session_waker.wake();
         Ok(())
     }
 

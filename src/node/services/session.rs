@@ -14,6 +14,7 @@
 //! | runner | `Report` | the state of the runner and of each service |
 //! | runner | `Position` | the output of a `position` command: how recent this node's data is |
 //! | runner | `Text` | the text of a service file that the daemon has requested |
+//! | runner | `Programs` | the processes that the daemon has asked to list or signal |
 //!
 //! The session keeps its state in `State` (in `mod.rs`), which other threads read through
 //! `Services::lock`. These combinations of its fields are valid:
@@ -256,6 +257,10 @@ impl Services {
                 self.lock().text_answer = Some((number, text));
                 self.reported.notify_all();
             }
+            RunnerMessage::Programs { number, outcome } => {
+                self.lock().program_outcome = Some((number, outcome));
+                self.reported.notify_all();
+            }
         }
     }
 
@@ -289,7 +294,11 @@ impl Services {
         loop {
             match control_frame::read(&mut FrameTimeout::new(stream)) {
                 Ok(RunnerMessage::Report(report)) => self.apply_report(&report),
-                Ok(RunnerMessage::Position { .. } | RunnerMessage::Text { .. }) => {}
+                Ok(
+                    RunnerMessage::Position { .. }
+                    | RunnerMessage::Text { .. }
+                    | RunnerMessage::Programs { .. },
+                ) => {}
                 Err(error) => return error,
             }
         }

@@ -129,7 +129,7 @@ impl Services {
     /// the answer.
     fn text_in_force(&self, name: &str) -> Result<String, String> {
         // Each request has a number, so that a late answer to an earlier request is ignored.
-        let mut number = lock(&self.text_requests);
+        let mut number = lock(&self.runner_requests);
         *number += 1;
 
         let mut state = self.lock();

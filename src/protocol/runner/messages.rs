@@ -124,6 +124,9 @@ pub struct RunnerReport {
     /// The results of the runner's periodic inspection of the services. They are added outside the
     /// state machine. Runners of version 0.10 do not send them.
     pub examination: Box<RunnerExamination>,
+    /// Whether the runner can list and signal the programs of services. It is set outside the state
+    /// machine. Runners of version 1.3 do not send it.
+    pub can_signal: bool,
 }
 
 /// The resources that would have to be stopped if the runner died (R250).

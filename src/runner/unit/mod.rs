@@ -161,6 +161,16 @@ impl Unit<'_> {
         }
     }
 
+    /// Returns the init system's command that makes the unit read its configuration again.
+    pub(super) fn reload_command(self) -> String {
+        let name = self.name;
+        match self.init {
+            Init::Systemd => format!("systemctl reload {name}"),
+            Init::OpenRc => format!("rc-service {name} reload"),
+            Init::Runit => format!("sv hup {name}"),
+        }
+    }
+
     /// Returns the unit's last log lines, as far as the current user may read them. Returns `None`
     /// if the unit has no log of its own.
     pub fn log(self) -> Result<Option<String>, String> {

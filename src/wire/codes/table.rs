@@ -190,6 +190,9 @@ codes! {
         ServiceInterrupted = "service-interrupted":
             "A service was restarted, stopped or started on another node, which is master.",
             "If nobody has ordered that, read the history of that node.";
+        ServiceSignalled = "service-signalled":
+            "An operator has sent a signal to the program of a service, with quorate service signal.",
+            "Nothing.";
         ServiceFailed = "service-failed" [warning]:
             "A service does not work on this master. Its steps are restarted; after a second \
              failure mastership moves, unless the service has on_fail: alert.",

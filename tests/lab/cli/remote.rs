@@ -14,6 +14,7 @@ use quorate_wire::run_session::RunWhile;
 use crate::support::cluster::Cluster;
 use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::polling::eventually;
+use crate::support::services::ServiceCluster;
 use crate::support::time_scale::PATIENCE;
 
 /// An operator's workstation, which is not a cluster node.
@@ -181,6 +182,22 @@ fn each_permission_allows_its_own_commands_and_no_more() {
         operator.ask(&master, line).refused(77, &["the permission admin"]);
     }
     assert_eq!(operator.ask(&master, "show").printed(), document);
+}
+
+#[test]
+fn a_reader_may_list_the_programs_of_a_service_and_only_an_operator_may_signal_them() {
+    let mut scene = ServiceCluster::new();
+    scene.start("run: {command: [/bin/sleep, '1000']}");
+    let reader = Workstation::of(&scene.cluster, "read", "read");
+    let operator = Workstation::of(&scene.cluster, "otto", "operate");
+
+    eventually("the program is shown", || {
+        reader.ask("alpha", "service show web").printed().contains("(sleep) on").then_some(())
+    });
+    reader.ask("alpha", "service signal web CONT").refused(77, &["the permission operate"]);
+    operator.ask("alpha", "service signal web CONT").printed();
+    let events = reader.ask("alpha", "events").printed();
+    assert!(events.contains("operator:otto@alpha sent SIGCONT"), "{events}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod findings;
 mod fitness;
 mod holders;
 mod pull;
+mod reloads;
 mod routes;
 mod secret_files;
 mod slow_machine;

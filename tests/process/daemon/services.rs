@@ -6,6 +6,7 @@ mod directories;
 mod order;
 mod resident;
 mod secrets;
+mod signals;
 mod steps;
 mod workers;
 

@@ -386,7 +386,8 @@ impl<'a> MasterRun<'a> {
                 }
                 RunEvent::Supervisor(SupervisorEvent::Closed) => break,
                 RunEvent::Signal(number) => self.forward_signal(number, supervisor),
-                RunEvent::Supervisor(SupervisorEvent::Ending) | RunEvent::Time => {}
+                RunEvent::Supervisor(SupervisorEvent::Spawned(_) | SupervisorEvent::Ending)
+                | RunEvent::Time => {}
                 event @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
                     self.handle_daemon_event(event, client, Some(supervisor));
                 }

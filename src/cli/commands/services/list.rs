@@ -5,16 +5,17 @@ use quorate_settings::{masks, names, service};
 use quorate_system::failure::Exit;
 use quorate_wire::control::{SCHEMA, StatusReport};
 use quorate_wire::findings::Finding;
+use quorate_wire::service_programs::{ProgramAction, ProgramAnswer, ServiceProcess};
 use quorate_wire::services::{ServiceReport, ServiceState};
 use serde::Serialize;
 
-use super::command_line;
 use super::file::{file_of, read};
+use super::{command_line, signal};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::query::selection::Selection;
-use crate::terminal::console::Format;
+use crate::terminal::console::{Console, Format};
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::table::TextTable;
 
@@ -26,24 +27,40 @@ pub struct ServicesReport {
     pub schema: u32,
     /// The services of all nodes, by name.
     pub services: Vec<ServiceReport>,
+    /// The main process of each running `command` of the service. Only `service show` has this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub processes: Vec<ServiceProcess>,
 }
 
 /// Parses `service list` or `service show`.
 pub(super) fn parse(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+    let is_show = args.command == Some("service show");
 
     action(move |paths, console| {
         let mut status = client::status(&paths.socket, ANSWER_LIMIT)?;
         selection.retain(&mut status.services, |service| &service.name)?;
 
         let services = status.services.clone();
+        let processes = match services.first() {
+            Some(service) if is_show => processes_of(service, paths, console),
+            Some(_) | None => Vec::new(),
+        };
         match format {
-            Format::Json => console.print_json(&ServicesReport { schema: SCHEMA, services })?,
+            Format::Json => {
+                console.print_json(&ServicesReport { schema: SCHEMA, services, processes })?
+            }
             Format::Text if services.is_empty() => {
                 console.note("there are no services: see quorate help service add")
             }
-            Format::Text => console.print(&table(&status, console.style))?,
+            Format::Text => {
+                console.print(&table(&status, console.style))?;
+                let lines: String = processes.iter().map(|it| format!("  {it}\n")).collect();
+                if !lines.is_empty() {
+                    console.print(&format!("\nPrograms\n{lines}"))?;
+                }
+            }
         }
 
         // `service show` also prints the service file. Only root on the node can read that file, so
@@ -59,6 +76,28 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         }
         Ok(Exit::Done)
     })
+}
+
+/// Asks the master for the processes of `service`. Notes why they are missing, if they are.
+fn processes_of(
+    service: &ServiceReport,
+    paths: &Paths,
+    console: &mut Console<'_>,
+) -> Vec<ServiceProcess> {
+    if matches!(service.state, ServiceState::Idle | ServiceState::Stopped) {
+        return Vec::new();
+    }
+
+    let (processes, problems) = match signal::ask(&paths.socket, &service.name, ProgramAction::List)
+    {
+        Ok(ProgramAnswer::Done(outcome)) => (outcome.processes, outcome.problems),
+        Ok(ProgramAnswer::Rejected(why) | ProgramAnswer::Unknown(why)) => (Vec::new(), vec![why]),
+        Err(error) => (Vec::new(), vec![error.to_string()]),
+    };
+    for why in problems {
+        console.note(&format!("a process id is not shown: {why}"));
+    }
+    processes
 }
 
 /// Returns this node's file for the service `name`, indented below a heading and with its secrets

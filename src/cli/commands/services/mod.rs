@@ -13,6 +13,7 @@
 //! | `write` | `service add` and `service set`, which write this node's file |
 //! | `remove` | `service remove`, which deletes this node's file |
 //! | `control` | `service stop`, `start` and `restart`, which act on the whole cluster |
+//! | `signal` | `service signal`, which sends a signal to the program on the master |
 //! | `file` | reads, writes and deletes service files |
 //! | `command_line` | recognizes the service of `quorate serve -- CMD`, which has no file |
 //! | `preflight` | checks whether this node could run a service |
@@ -22,6 +23,7 @@ mod list;
 mod write;
 mod remove;
 pub(crate) mod control;
+mod signal;
 mod file;
 pub(super) mod command_line;
 mod preflight;
@@ -98,8 +100,9 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
     name: "service show",
     operand: Operand::One("SERVICE"),
     summary: "show a service and this node's file for it",
-    about: "Secrets are masked. The file is shown only to root on the node, not over --host.\n\
-            With --json, the output is that of `quorate service list SERVICE`.",
+    about: "Also asks the master for the process id of each `command`. Secrets are masked.\n\
+            The file is shown only to root on the node, not over --host. With --json, the\n\
+            output is that of `quorate service list SERVICE`, with `processes` added.",
     examples: "quorate service show web",
     ..LIST
 };
@@ -186,6 +189,24 @@ pub(super) const RESTART: CommandSpec = CommandSpec {
     access: Access::Remote,
     examples: "quorate service restart web",
     ..spec("service restart", Services, "restart the steps of a service", control::parse_restart)
+};
+
+pub(super) const SIGNAL: CommandSpec = CommandSpec {
+    operand: Operand::Two("SERVICE", "SIGNAL"),
+    about: "The master sends SIGNAL to the main process of each `command` under `run`, and\n\
+            not to its children. The command prints which process got it. A unit gets no\n\
+            signal: the command names the init system's way to reload it.\n\n\
+            SIGNAL is HUP, USR1, USR2, WINCH, TTIN, TTOU, ALRM, CONT, INT, QUIT, TERM, ABRT\n\
+            or KILL. If the signal ends the program, that counts like any other exit.",
+    exits: &[
+        (1, "the service has no program, or a program did not get the signal"),
+        UNREACHABLE,
+        (75, "no answer in time; the signal may have been sent"),
+        DENIED,
+    ],
+    access: Access::Remote,
+    examples: "quorate service signal web HUP",
+    ..spec("service signal", Services, "send a signal to the program of a service", signal::parse)
 };
 
 /// The internal command that runs the service runner.

@@ -27,6 +27,7 @@ mod unit_crashes;
 mod unit_logs;
 mod unit_parts;
 mod unit_restarts;
+mod unit_signals;
 mod worker_files;
 
 use std::fs;

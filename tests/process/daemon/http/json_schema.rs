@@ -45,6 +45,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     ("Services", "with services"),
     ("Service", "with services"),
     ("ServiceNode", "with services"),
+    ("ServiceProcess", "with services"),
     ("Status.not_undone", "after the hook `backup` has failed"),
     ("Status.awaited", "while a winner waits for a former master"),
     ("Status.stopping", "while the master is stopping"),
