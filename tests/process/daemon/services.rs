@@ -8,6 +8,7 @@ mod messages;
 mod order;
 mod resident;
 mod secrets;
+mod signals;
 mod steps;
 mod workers;
 

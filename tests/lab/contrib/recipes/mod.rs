@@ -23,9 +23,11 @@ mod shipped_services;
 mod shutdown;
 mod service_hook;
 mod unit_cost;
+mod unit_crashes;
 mod unit_logs;
 mod unit_parts;
 mod unit_restarts;
+mod unit_signals;
 mod worker_files;
 
 use std::fs;
