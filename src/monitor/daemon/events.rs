@@ -252,12 +252,12 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     }
 }
 
-/// Returns the event for an alert that this node has sent to `contact` because there is no master
+/// Returns the event for an alert that this node has sent to `contact` because no master can
 /// (M10).
 pub(super) fn quorum_reported(contact: &str) -> DaemonEvent {
     DaemonEvent::new(
         Code::QuorumReported,
-        format!("notified {contact} that this node has no master"),
+        format!("notified {contact} that no master sends alerts"),
     )
 }
 

@@ -307,7 +307,7 @@ codes! {
             "An incident was closed: a voter responds again, or is no longer watched.",
             "Nothing; `quorate incidents` lists it.";
         QuorumReported = "quorum-reported" [warning]:
-            "This node has no master, and has notified a contact.",
+            "This node has no master that can send alerts, and has notified a contact.",
             "`quorate status` shows which voters are missing. The next master sends the recovery.";
         ProbeUnusable = "probe-unusable" [warning]:
             "This node cannot run a probe, and so has no vote on that check.",
