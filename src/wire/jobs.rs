@@ -44,6 +44,9 @@ pub enum JobStep {
         /// Whether the job is still willing to wait for the services and the `master` hook (R315).
         #[serde(default)]
         awaits_services: bool,
+        /// The service one of whose programs has started the job.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        started_by: Option<String>,
     },
     /// Reports the result of the run.
     Ended(RunEnd),

@@ -10,9 +10,19 @@ use crate::core::driver::Driver;
 use crate::services::Services;
 
 /// Names everything that is still starting on the master of `term`, as in `the service db`. Returns
-/// `None` if a job may start.
-pub(super) fn awaited(driver: &Driver, services: Option<&Services>, term: Term) -> Option<String> {
+/// `None` if a job may start, which the service `started_by` has started, if any.
+pub(super) fn awaited(
+    driver: &Driver,
+    services: Option<&Services>,
+    term: Term,
+    started_by: Option<&str>,
+) -> Option<String> {
     let starting = services.map(Services::starting).unwrap_or_default();
+    // A service that is starting may be waiting for the job itself.
+    if starting.iter().any(|name| Some(name.as_str()) == started_by) {
+        return None;
+    }
+
     let mut awaited: Vec<_> = starting.iter().map(|name| format!("the service {name}")).collect();
     if is_master_hook_pending(driver, term) {
         awaited.push("the hook master".to_owned());

@@ -539,8 +539,9 @@ impl Control {
         drop(slot);
         let driver = Arc::clone(&self.driver);
         let services = self.services.clone();
-        let awaited =
-            Box::new(move |term| job_prerequisites::awaited(&driver, services.as_deref(), term));
+        let awaited = Box::new(move |term, started_by: Option<&str>| {
+            job_prerequisites::awaited(&driver, services.as_deref(), term, started_by)
+        });
 
         match MasterSession::of(&self.driver, self.fitness.survivors(), awaited, stream, gathers) {
             Some(mut holding) => holding.serve(stream),

@@ -55,8 +55,16 @@ impl Services {
 
     /// Answers the `query` of the user `author` on the master.
     pub(super) fn answer_programs(&self, query: &ProgramQuery, author: &str) -> ProgramAnswer {
-        let answer = self.check_runs_here(&query.service).and_then(|()| self.ask_runner(query));
-        let answer = answer.unwrap_or_else(ProgramAnswer::Rejected);
+        let answer = self.ask_runner(query).unwrap_or_else(ProgramAnswer::Rejected);
+
+        // A program that is slow to stop is still found. Otherwise, say why there is none.
+        let answer = match (answer, self.check_runs_here(&query.service)) {
+            (ProgramAnswer::Done(found), Err(why)) if found.processes.is_empty() => {
+                ProgramAnswer::Rejected(why)
+            }
+            (ProgramAnswer::Rejected(_), Err(why)) => ProgramAnswer::Rejected(why),
+            (answer, _) => answer,
+        };
         self.record_signal(query, author, &answer);
         answer
     }

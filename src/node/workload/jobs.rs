@@ -55,8 +55,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 const OLD_VOTER: &str = "a voter runs a release that would drop the record of jobs: upgrade it";
 
 /// A function that names what is still starting on the master of a term, or returns `None` if a job
-/// may start (R315).
-pub(crate) type JobPrerequisites = Box<dyn Fn(Term) -> Option<String> + Send>;
+/// may start (R315). It also gets the service that has started the job, if any.
+pub(crate) type JobPrerequisites = Box<dyn Fn(Term, Option<&str>) -> Option<String> + Send>;
 
 /// The claims and runs of this daemon's clients.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ enum Entry {
     /// committed.
     Proposed(Claim),
     /// The start is committed, and the client was allowed to run the job.
-    Started,
+    Started(Claim),
     /// The run has ended. The entry is kept until the record contains the result, even if the
     /// client has disconnected.
     Ended(RunEnd),
@@ -101,6 +101,23 @@ impl Table {
         id
     }
 
+    /// Returns whether the held `claim` may be committed now. The slots of a job go in order, because
+    /// a slot is skipped while another runs. Only the latest waits for what is `awaited`, so that the
+    /// slots of a frequent job do not pile up.
+    fn is_due(&self, claim: &Claim, awaited: Option<&str>) -> bool {
+        let unfinished = self.entries.values().filter_map(|entry| match entry {
+            Entry::Started(started) => Some(started),
+            Entry::Held(_) | Entry::Wanted(_) | Entry::Proposed(_) | Entry::Ended(_) => {
+                entry.open_claim()
+            }
+        });
+        let starts: Vec<_> =
+            unfinished.filter(|it| it.job == claim.job).map(|it| it.slot.from).collect();
+
+        let is_first = starts.iter().all(|start| *start >= claim.slot.from);
+        is_first && (awaited.is_none() || starts.iter().any(|start| *start > claim.slot.from))
+    }
+
     fn ended_runs(&self) -> Vec<RunId> {
         let ended = self.entries.iter().filter(|(_, entry)| entry.end().is_some());
         ended.map(|(id, _)| *id).collect()
@@ -112,7 +129,7 @@ impl Entry {
     fn end(&self) -> Option<&RunEnd> {
         match self {
             Self::Ended(end) => Some(end),
-            Self::Held(_) | Self::Wanted(_) | Self::Proposed(_) | Self::Started => None,
+            Self::Held(_) | Self::Wanted(_) | Self::Proposed(_) | Self::Started(_) => None,
         }
     }
 
@@ -120,7 +137,7 @@ impl Entry {
     fn open_claim(&self) -> Option<&Claim> {
         match self {
             Self::Held(claim) | Self::Wanted(claim) | Self::Proposed(claim) => Some(claim),
-            Self::Started | Self::Ended(_) => None,
+            Self::Started(_) | Self::Ended(_) => None,
         }
     }
 }
@@ -172,7 +189,7 @@ impl LocalJobs {
         for (id, entry) in entries {
             let claim = match entry {
                 Entry::Wanted(claim) | Entry::Proposed(claim) => claim.clone(),
-                Entry::Held(_) | Entry::Started | Entry::Ended(_) => continue,
+                Entry::Held(_) | Entry::Started(_) | Entry::Ended(_) => continue,
             };
 
             // Record the start of the job that the client has asked for (its *claim*). A new claim
@@ -199,13 +216,11 @@ impl LocalJobs {
         let run = committed.run(id)?;
         let mut table = lock(&self.table);
         let entry = table.entries.get_mut(&id)?;
-        if !matches!(entry, Entry::Proposed(_)) {
-            return None;
-        }
+        let Entry::Proposed(claim) = entry else { return None };
 
         match run.failure() {
             None => {
-                *entry = Entry::Started;
+                *entry = Entry::Started(claim.clone());
                 Some(JobVerdict::Start)
             }
             Some(why) if run.outcome == JobOutcome::Skipped => Some(JobVerdict::Refused(why)),
@@ -312,7 +327,7 @@ impl JobSession {
                 let held = Entry::Held(claim.clone());
                 self.id = Some(lock(&self.local.table).add_claim(held, term));
             }
-            (Some(id), None) if self.is_held() => {
+            (Some(id), _) if self.is_held() && lock(&self.local.table).is_due(claim, awaited) => {
                 self.local.change(|table| table.entries.insert(id, wanted));
             }
             (Some(_), _) => {}
@@ -330,7 +345,7 @@ impl JobSession {
     pub(super) fn end(&mut self, driver: &Driver, end: RunEnd) -> JobVerdict {
         let Some(id) = self.id else { return JobVerdict::Done };
         self.local.change(|table| {
-            if let Some(entry @ Entry::Started) = table.entries.get_mut(&id) {
+            if let Some(entry @ Entry::Started(_)) = table.entries.get_mut(&id) {
                 *entry = Entry::Ended(end.bounded());
             }
         });

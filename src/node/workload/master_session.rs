@@ -497,7 +497,7 @@ impl MasterSession {
     /// Handles a request about a job (`quorate run --once`), and sends the answer.
     fn answer_job(&mut self, stream: &UnixStream, step: JobStep) -> Result<(), ControlFrameError> {
         let response = match step {
-            JobStep::Claim { claim, grace_ms, awaits_services } => {
+            JobStep::Claim { claim, grace_ms, awaits_services, started_by } => {
                 // Tell the driver how long a planned stop of the master must wait for the job. Do
                 // this before the job's start is committed, because a stop may begin at any time.
                 // While this stop time is set, the node also does not hand mastership back to a
@@ -508,7 +508,9 @@ impl MasterSession {
                 // A client that has been ordered to stop may not start a job.
                 let granted = if self.stop_deadline.is_none() { self.acts_in } else { None };
                 let awaited = match granted {
-                    Some(term) if awaits_services => (self.job_prerequisites)(term),
+                    Some(term) if awaits_services => {
+                        (self.job_prerequisites)(term, started_by.as_deref())
+                    }
                     Some(_) | None => None,
                 };
 

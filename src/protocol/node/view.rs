@@ -203,7 +203,10 @@ fn unwritable_voter(node: &Node, now: Moment) -> Option<NodeId> {
 
     let cannot_write = |voter: &&Member| {
         if voter.id == state.me {
-            return !state.does_write_promptly(now) && !state.safety.activity.is_stopping();
+            // If there are other voters, such a stop soon ends (R179).
+            let hands_over =
+                state.safety.activity.is_stopping() && state.other_voters().next().is_some();
+            return !state.does_write_promptly(now) && !hands_over;
         }
         // Apart from its disk, only a stop or a recent start keeps a voter from voting.
         state

@@ -8,6 +8,7 @@
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -72,7 +73,7 @@ pub(crate) struct Candidate {
     /// The voters that have refused in the current round, each with the reason and the time.
     refusals: BTreeMap<NodeId, (VoteRefusal, Moment)>,
     /// The old master's release of its term, if this node is the successor in a handover.
-    release: Option<Released>,
+    release: Option<Box<Released>>,
     /// The number of consecutive failed attempts before this one.
     failed_elections: u32,
     began: Moment,
@@ -123,7 +124,7 @@ impl Candidate {
             tally: VoteTally::default(),
             rivals: BTreeMap::new(),
             refusals: BTreeMap::new(),
-            release,
+            release: release.map(Box::new),
             failed_elections,
             began: now,
             deadline,
@@ -165,7 +166,7 @@ impl Candidate {
             hash: Some(accepted.hash),
             storage: identity.storage,
             nonce: self.nonce,
-            release: self.release.clone(),
+            release: self.release.as_deref().cloned(),
             freshness: state.freshness(),
             // `is_forced` tells the voters not to compare the candidate's data with their own. It
             // is set if an operator has forced the transfer, or if this node runs only as a

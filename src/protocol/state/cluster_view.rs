@@ -303,13 +303,18 @@ impl ClusterView {
         // failing, even if no release message has arrived. That message may be late.
         let is_reachable = state.peers.heard(&master.id, now, state.dead_after()).is_some()
             && !has_lapsed(state, &master.id, now);
-        match self.reason_for(None, state) {
-            ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.into()),
-            why if why != ChangeReason::Released && !is_reachable => TermEnd::Silent,
+        let why = self.reason_for(None, state);
+        if let ChangeReason::Stopped(reason) = why {
+            TermEnd::Stopped(reason.into())
+        } else if why != ChangeReason::Released && !is_reachable {
+            TermEnd::Silent
+        } else if state.has_restarted_since(&master.id, self.since) {
             // A release from a restarted daemon means that the old daemon had crashed (R79).
-            _ if state.has_restarted_since(&master.id, self.since) => TermEnd::Crashed,
-            _ if state.is_suspended() => TermEnd::Stopped(StopReason::Suspended.into()),
-            _ => TermEnd::Released,
+            TermEnd::Crashed
+        } else if state.is_suspended() {
+            TermEnd::Stopped(StopReason::Suspended.into())
+        } else {
+            TermEnd::Released
         }
     }
 

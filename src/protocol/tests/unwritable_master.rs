@@ -73,6 +73,7 @@ fn the_only_voter_keeps_its_whole_time_because_no_other_could_send_alerts() {
     write(&mut cluster);
     cluster.run_for(CLEANUP / 2);
     assert!(cluster.status(A).stopping_master.is_some() && is_alive(&cluster));
+    assert_eq!(cluster.status(A).unwritable_voter, Some(name(A)));
 }
 
 /// M10

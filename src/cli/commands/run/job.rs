@@ -9,7 +9,6 @@
 //!
 //! See [`quorate_wire::jobs`] for the protocol.
 
-use std::env;
 use std::time::Duration;
 
 use log::Level;
@@ -31,6 +30,7 @@ use super::events::{self, RunEvent};
 use super::job_notes::{JobNotes, JobWait, slot_name};
 use super::mastership::MasterRun;
 use super::output::OutputTail;
+use super::starter::Starter;
 use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_be_temporary, print, report_error};
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
@@ -126,6 +126,7 @@ pub(super) struct JobClient<'a> {
     deadline: Moment,
     /// When the job stops waiting for the services. It is set whenever this node becomes master.
     awaits_services_until: Moment,
+    starter: Option<Starter>,
 }
 
 impl<'a> JobClient<'a> {
@@ -153,6 +154,7 @@ impl<'a> JobClient<'a> {
             backoff_since: began,
             deadline: began.after(wait),
             awaits_services_until: began,
+            starter: Starter::find(),
         }
     }
 
@@ -284,7 +286,9 @@ impl<'a> JobClient<'a> {
             // This node may have become master by the time the daemon reads the request.
             None => !self.services_wait().is_zero(),
         };
-        let step = JobStep::Claim { claim: self.claim.clone(), grace_ms, awaits_services };
+        let started_by = self.starter.as_ref().and_then(Starter::service);
+        let step =
+            JobStep::Claim { claim: self.claim.clone(), grace_ms, awaits_services, started_by };
         client.send(&Request::Job { step }).map_err(|_| Next::Reconnect)?;
 
         let reply_deadline = quorate_supervisor::now().after(COMMIT_WITHIN);
@@ -447,10 +451,8 @@ impl<'a> JobClient<'a> {
     /// Returns how long the job waits for the services of a master (R315). The last quarter of
     /// `--wait` is left for the start, so that the other nodes normally see it within theirs.
     fn services_wait(&self) -> Duration {
-        // A service or a hook that has started this process may be waiting for the job itself.
-        let is_part_of_start =
-            [environment::SERVICE, environment::EVENT].iter().any(|it| env::var_os(it).is_some());
-        if is_part_of_start { Duration::ZERO } else { self.wait / 4 * 3 }
+        // A hook that has started this process may be waiting for the job itself.
+        if self.starter == Some(Starter::Hook) { Duration::ZERO } else { self.wait / 4 * 3 }
     }
 
     fn allow_time_to_commit(&mut self) {

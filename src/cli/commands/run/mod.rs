@@ -47,6 +47,7 @@ mod command_line;
 mod events;
 mod job;
 mod job_notes;
+mod starter;
 mod mastership;
 mod output;
 pub(crate) mod restarts;

@@ -62,6 +62,48 @@ fn a_job_starts_when_the_services_of_the_master_have_started() {
     assert_eq!(fixture.starts(1), [master]);
 }
 
+/// R315
+#[test]
+fn a_job_of_a_scheduler_that_is_a_service_waits_for_the_other_services() {
+    let mut fixture = with_hanging_start();
+    let [master, ..] = fixture.roles();
+    fixture.cluster.node(&master).prefix =
+        ["env", "QUORATE_SERVICE=cron"].map(str::to_owned).into();
+
+    let mut job = fixture.fire(&master, &ONE_SLOT);
+    await_held_job(&mut fixture, &master);
+    finish_start(&fixture);
+    assert_eq!(job.wait(), 0);
+}
+
+/// R315
+#[test]
+fn the_slots_of_a_frequent_job_neither_pile_up_nor_skip_each_other() {
+    let mut fixture = with_hanging_start();
+    let [master, ..] = fixture.roles();
+    let finish = fixture.cluster.place().join("finish");
+    fs::remove_file(&finish).unwrap();
+    let every_second = ["--once", "invoices", "--per", "1s"];
+    let second = || quorate_system::clock::wall_ms() / 1000;
+
+    let mut first = fixture.fire(&master, &every_second);
+    await_held_job(&mut fixture, &master);
+    let first_slot = second();
+    eventually("the next slot begins", || (second() > first_slot).then_some(()));
+
+    // The next slot releases the first. It is still held when the service has started.
+    let mut next = fixture.fire(&master, &every_second);
+    assert_eq!(fixture.starts(1).len(), 1);
+    finish_start(&fixture);
+    eventually("web runs", || {
+        fixture.cluster.node(&master).log().contains("service web is running").then_some(())
+    });
+
+    fixture.let_finish();
+    assert_eq!((first.wait(), next.wait()), (0, 0), "{}", fixture.mail(&master));
+    assert_eq!(fixture.starts(2).len(), 2);
+}
+
 /// R315, R316
 #[test]
 fn a_start_that_outlasts_the_wait_of_every_node_does_not_cost_the_job_its_slot() {
@@ -118,7 +160,10 @@ fn a_job_does_not_wait_with_a_wait_of_zero_or_if_a_step_has_started_it() {
     assert_eq!(fixture.fire(&master, &with_wait("0s")).wait(), 0);
 
     fixture.ask(&master, &["job", "forget", "invoices"]).printed();
-    fixture.cluster.node(&master).prefix = ["env", "QUORATE_SERVICE=web"].map(str::to_owned).into();
+    // Only the parent of the job has the variable, as under `env -i` or `sudo`.
+    let script = "env -u QUORATE_SERVICE \"$@\"; exit";
+    let prefix = ["env", "QUORATE_SERVICE=web", "sh", "-c", script, "sh"];
+    fixture.cluster.node(&master).prefix = prefix.map(str::to_owned).into();
     assert_eq!(fixture.fire(&master, &ONE_SLOT).wait(), 0);
     assert_eq!(fixture.starts(2).len(), 2);
     assert!(!fixture.cluster.node(&master).log().contains("waits for the service"));

@@ -73,6 +73,21 @@ fn a_signal_from_any_node_reaches_only_the_program_and_is_in_the_history() {
 }
 
 #[test]
+fn a_program_that_is_slow_to_stop_can_still_be_signalled() {
+    let mut scene = scene_with_listener();
+    let stubborn = LISTENER.replace("echo $$", "trap 'echo TERM >> asked' TERM\necho $$");
+    fs::write(scene.file("step.listener"), stubborn).unwrap();
+    let master = scene.start(LISTENS);
+    let process = await_listener(&scene, "app", master);
+
+    let output = fs::File::create(scene.file("stop.log")).unwrap();
+    let _stop = scene.node(master).start_words(&["service", "stop", "web"], output);
+    await_lines(&scene, "asked", 1);
+    let printed = ask(&scene, master + 1, "service signal web KILL").printed();
+    assert_eq!(printed, format!("sent SIGKILL to {process}\n"));
+}
+
+#[test]
 fn the_program_of_the_command_line_is_shown_and_signalled() {
     let mut scene = scene_with_listener();
     let master = scene.start_with_program(&["--", "STEP.listener", "app"]);
