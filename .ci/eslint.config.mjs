@@ -23,5 +23,5 @@ export default [
       'prefer-const': 'error',
     },
   },
-  { files: ['**/*.mjs'], languageOptions: { globals: globals.node } },
+  { files: ['**/*.mjs'], languageOptions: { ecmaVersion: 'latest', globals: globals.node } },
 ];

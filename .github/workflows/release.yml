@@ -14,7 +14,7 @@ permissions: {}
 
 env:
   # Only the same compiler gives the same bytes.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   # The build runs the code of dependencies, so it gets no permission to publish or to sign.

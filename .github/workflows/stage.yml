@@ -14,7 +14,7 @@ permissions:
 
 env:
   # Warnings are errors, and each new clippy has new ones.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   run:
@@ -35,6 +35,9 @@ jobs:
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -52,6 +55,5 @@ jobs:
             ~/.cache/quorate-ci
             target/check
             target/debug
-            target/oldest
             target/static
       - run: .ci/run ${{ inputs.stage }}

@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use super::skip_file;
 
 /// Prints the list of skipped tests, and deletes the file that holds it.
-#[expect(clippy::print_stdout, reason = "this is the module's purpose")]
+#[allow(clippy::print_stdout, reason = "this is the module's purpose")]
 pub fn print() {
     let path = skip_file::path();
     let text = match fs::read_to_string(&path) {

@@ -296,7 +296,6 @@ fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
 }
 
 impl Drop for Cluster {
-    #[expect(clippy::print_stderr, reason = "a failed test shows what its daemons said")]
     fn drop(&mut self) {
         // Stop polling the nodes, and collect the violations that were seen. `watch` is `None` if
         // the test has started the daemons individually. In that case, the checks for two

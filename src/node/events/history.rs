@@ -149,7 +149,7 @@ impl Page {
 
         // Read the last byte. An empty file counts as ending in a newline.
         let mut file = File::from(file);
-        let mut last_byte = [b'\n'];
+        let mut last_byte = *b"\n";
         if stat.st_size > 0 {
             file.seek(SeekFrom::End(-1))?;
             file.read_exact(&mut last_byte)?;

@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::{cipher_suite, default_provider, kx_group};
+use rustls::crypto::ring::{cipher_suite, kx_group};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -357,11 +357,13 @@ fn provider() -> CryptoProvider {
         mapping: &[(SignatureScheme::ED25519, &[ED25519])],
     };
 
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is small")]
+    let defaults = rustls::crypto::ring::default_provider();
     CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS13_CHACHA20_POLY1305_SHA256],
         kx_groups: vec![kx_group::X25519],
         signature_verification_algorithms: SIGNATURES,
-        ..default_provider()
+        ..defaults
     }
 }
 

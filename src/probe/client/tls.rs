@@ -37,6 +37,7 @@ pub(super) fn connection(
 ) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
 
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is small")]
     let mut provider = rustls::crypto::ring::default_provider();
     // Prefer AES-128 with SHA-256, as browsers do. Processors compute SHA-256 faster than SHA-384.
     let preferred = |it: &SupportedCipherSuite| it.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256;

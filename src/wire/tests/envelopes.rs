@@ -60,7 +60,7 @@ fn a_stream_that_ends_inside_a_frame_is_cut_short() {
 #[test]
 fn a_frame_length_out_of_range_is_rejected_before_memory_is_allocated() {
     // A frame starts with a letter for its class (hello, message or document) and a 4-byte length.
-    for class in [b'H', b'M', b'D'] {
+    for class in *b"HMD" {
         for length in [0, u32::MAX, (2 << 20), 1 << 31] {
             let [a, b, c, d] = u32::to_be_bytes(length);
             let outcome = Frames::default().read(&mut &[class, a, b, c, d][..]);

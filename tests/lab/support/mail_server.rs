@@ -112,7 +112,6 @@ impl MailServer {
 }
 
 impl Drop for MailServer {
-    #[expect(clippy::print_stderr, reason = "shown only if the test fails")]
     fn drop(&mut self) {
         eprintln!("{}", fs::read_to_string(self.home.path().join("log")).unwrap_or_default());
     }

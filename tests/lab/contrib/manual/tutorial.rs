@@ -49,7 +49,6 @@ struct Machines {
 
 /// Prints the state of each machine if the test has failed, because the logs vanish with the
 /// machines.
-#[expect(clippy::print_stderr, reason = "the output of a test that has failed")]
 impl Drop for Machines {
     fn drop(&mut self) {
         if !thread::panicking() {

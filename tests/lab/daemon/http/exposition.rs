@@ -140,7 +140,7 @@ fn labels_end(text: &str) -> Option<usize> {
             offset = found + 1;
             match text.as_bytes()[found] {
                 b'"' => break,
-                b'\\' if [b'\\', b'"', b'n'].contains(text.as_bytes().get(offset)?) => offset += 1,
+                b'\\' if br#"\"n"#.contains(text.as_bytes().get(offset)?) => offset += 1,
                 _ => return None,
             }
         }

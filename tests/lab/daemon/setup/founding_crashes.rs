@@ -11,7 +11,6 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 
 /// Founds one cluster for each step, until the node `name` no longer gets to that step.
-#[expect(clippy::print_stdout, reason = "a failed test shows the step at which it failed")]
 fn crash_at_each(call: &str, name: &str) {
     for step in 1.. {
         let Some(faults) = Faults::for_each_of(1) else { return };

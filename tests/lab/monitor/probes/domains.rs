@@ -109,6 +109,7 @@ fn mock(home: &tempfile::TempDir) -> (ProbeContext, Requests) {
     machine.bundles = vec![roots];
 
     let key = PrivateKeyDer::Pkcs8(self_signed.signing_key.serialize_der().into());
+    #[expect(deprecated, reason = "ring is the only provider")]
     let config = ServerConfig::builder().with_no_client_auth();
     let config =
         Arc::new(config.with_single_cert(vec![self_signed.cert.der().clone()], key).unwrap());

@@ -173,6 +173,7 @@ impl Browser {
 
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(file).unwrap()).unwrap();
+        #[expect(deprecated, reason = "ring is the only provider")]
         let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
         let tls = ClientConnection::new(config.into(), name.clone().try_into().unwrap()).unwrap();
 
