@@ -205,7 +205,8 @@ impl<'a> RunSupervisor<'a> {
                 StopAction::Kill => self.kill(),
             }
 
-            if self.reap() == Left::Nothing && self.group().is_none_or(Cgroup::is_empty) {
+            let is_childless = self.reap() == Left::Nothing;
+            if is_childless && self.group().is_none_or(Cgroup::is_empty) {
                 return 0;
             }
 
@@ -214,7 +215,10 @@ impl<'a> RunSupervisor<'a> {
             self.start.renew_deadline(self.schedule.starts_until(now));
             self.base.resume_at(now, self.schedule.wake());
             // While killing, retry after a short pause. A child's exit cuts the pause short.
-            let pause = (action == StopAction::Kill).then(|| self.backoff.pause(now));
+            // Do the same without a child, because the kernel may count a reaped process in its
+            // control group a little longer, and no signal follows then.
+            let must_retry = action == StopAction::Kill || is_childless;
+            let pause = must_retry.then(|| self.backoff.pause(now));
             self.wait(now, pause);
         }
     }

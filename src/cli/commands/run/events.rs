@@ -11,7 +11,7 @@ use quorate_supervisor::process_tree::ProcessTree;
 use quorate_supervisor::signals::SignalFlags;
 use quorate_supervisor::{BootTimer, expiry_for};
 use quorate_wire::control::Response;
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::consts::{
     SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH,
 };
@@ -96,6 +96,7 @@ impl EventSource {
         supervisor: Option<&RunSupervisorHandle>,
         wake: Option<Moment>,
     ) -> RunEvent {
+        let was_signalled = self.collect_signals();
         if let Some(event) = self.pending_event(supervisor) {
             return event;
         }
@@ -115,11 +116,13 @@ impl EventSource {
 
         // Ignore errors, which are mostly EINTR. This function then returns `RunEvent::Time` too
         // early, and the caller simply waits again.
-        let _ = poll(&mut poll_fds, None);
+        // After a SIGCHLD the caller has a child to look at, so the poll must not block.
+        let _ = poll(&mut poll_fds, was_signalled.then_some(&Timespec::default()));
         let is_daemon_readable =
             stream.is_some() && poll_fds.last().is_some_and(|fd| !fd.revents().is_empty());
         drop(poll_fds);
 
+        self.collect_signals();
         if let Some(event) = self.pending_event(supervisor) {
             return event;
         }
@@ -130,13 +133,17 @@ impl EventSource {
         RunEvent::Time
     }
 
+    /// Queues the signals that have arrived, and returns whether there was any. SIGCHLD and SIGTSTP
+    /// only end the wait, so they are not queued.
+    fn collect_signals(&mut self) -> bool {
+        let arrived = self.flags.take();
+        self.pending.extend(arrived.iter().filter(|number| PASSED_ON.contains(number)));
+        !arrived.is_empty()
+    }
+
     /// Returns an event that has already happened, without blocking. Signals take precedence over
     /// messages from the supervisor.
     fn pending_event(&mut self, supervisor: Option<&RunSupervisorHandle>) -> Option<RunEvent> {
-        self.pending.extend(self.flags.take());
-        // SIGCHLD and SIGTSTP only wake this thread up. They are not in `PASSED_ON`, so they are
-        // dropped here instead of being returned as events.
-        self.pending.retain(|number| PASSED_ON.contains(number));
         if !self.pending.is_empty() {
             return Some(RunEvent::Signal(self.pending.remove(0)));
         }

@@ -4,7 +4,7 @@
 //! `slow-…` makes it hang. `take_steps(index, …)` returns the log of the steps that have run, in
 //! which `A` is the node `index` and `B` is any other node.
 
-use std::fs;
+use std::fs::{self, File};
 
 use quorate_system::cgroup::{Own, place_in};
 use quorate_wire::services::{ServiceReport, ServiceState};
@@ -12,6 +12,7 @@ use rustix::process::{Signal, kill_process};
 
 use super::{ONE, ServiceCluster, problems};
 use crate::support::cluster_timing::DEAD_AFTER_MS;
+use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
@@ -43,6 +44,41 @@ fn the_control_group_of_a_step_is_named_after_its_service_and_removed_with_the_s
     scene.node(master).ask(&["service", "stop", "web"]).printed();
     let is_gone = || groups.iter().all(|it| !it.parent().unwrap().exists());
     eventually("the groups are gone", || is_gone().then_some(()));
+}
+
+/// The kernel may count a process in its control group for a moment after it has been reaped, and
+/// no signal announces the end of that moment. A stranger in the group has the same effect.
+#[test]
+fn a_planned_stop_ends_when_the_control_group_empties_after_the_last_child() {
+    if Own::check().is_err() {
+        return skip("no control group can be made here");
+    }
+
+    let mut scene = ServiceCluster::new();
+    // A `backup` step has no lease, whose renewals would wake its supervisor.
+    let file = scene.file("pid-");
+    let command =
+        format!("[/bin/sh, -c, 'echo $$ >{}$QUORATE_NODE; exec sleep 1000']", file.display());
+    let backup = (scene.start(&format!("{ONE}backup: {{command: {command}}}\nstop: 1h")) + 1) % 3;
+    let file = scene.file(&format!("pid-{}", scene.name(backup)));
+    let program: u32 =
+        eventually("the program runs", || fs::read_to_string(&file).ok()?.trim().parse().ok());
+    let groups = fs::read(format!("/proc/{program}/cgroup")).unwrap();
+    let group = place_in(&groups, fs::read("/proc/self/mountinfo").unwrap()).unwrap();
+
+    let stranger = Running::start(&[], ["sleep", "1000"], File::create(scene.file("log")).unwrap());
+    fs::write(group.join("cgroup.procs"), stranger.pid().as_raw_nonzero().to_string()).unwrap();
+    let status_of = |pid: &str| fs::read_to_string(format!("/proc/{pid}/status"));
+    let status = status_of(&program.to_string()).unwrap();
+    let supervisor = status.lines().find_map(|line| line.strip_prefix("PPid:\t")).unwrap();
+    scene.node(backup).signal(Signal::TERM);
+    eventually("the supervisor has reaped the program, and waits", || {
+        let is_reaped = status_of(&program.to_string()).is_err();
+        (is_reaped && status_of(supervisor).unwrap().contains("(sleeping)")).then_some(())
+    });
+
+    stranger.signal(Signal::KILL);
+    eventually("the step has ended", || (!group.exists()).then_some(()));
 }
 
 #[test]
