@@ -254,7 +254,7 @@ fn test_upgrade(host: &Host) {
     assert_ne!(host.daemon_pid(), daemon_pid, "{printed}");
     host.assert_runs_as("quorate");
     let history = host.history();
-    assert!(history.contains("released") && !history.contains("expired"), "{history}");
+    assert!(history.contains("shutdown") && !history.contains("stopped responding"), "{history}");
 }
 
 /// Installs a broken release in which only `serve` fails. The installer must restore the old
@@ -406,7 +406,7 @@ fn a_daemon_that_no_service_manager_started_is_left_alone() {
     let daemon_pid = host.daemon_pid();
     host.simulate_new_release();
     let printed = host.install("").printed();
-    assert!(printed.contains("not started by a service manager"), "{printed}");
+    assert!(printed.contains("not started by the service quorate"), "{printed}");
 
     host.install("--uninstall").refused(75, &["stop it", "Nothing was removed"]);
     assert_eq!(host.daemon_pid(), daemon_pid);

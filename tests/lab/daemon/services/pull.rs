@@ -156,7 +156,9 @@ fn a_failed_pull_keeps_the_local_file_and_does_not_block_other_services() {
     }
     pull(" --force").printed();
     assert_eq!(text(&scene, 1, "db").unwrap(), PLAIN);
-    assert!(pull("").printed().contains("own: nothing to pull"));
+    eventually("the daemon knows the local service", || {
+        pull("").printed().contains("own: nothing to pull").then_some(())
+    });
 
     // A file whose `stop` command is not executable on this node is rejected.
     publish(&scene, "db", "run: {start: [/bin/true], stop: [STEP, a]}\n");
