@@ -1,12 +1,12 @@
 //! Case-insensitive matching of node names from the command line against those in cluster.yaml.
 
+use quorate_protocol::membership::Membership;
 use quorate_protocol::types::NodeId;
-use quorate_settings::cluster;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::meant;
 use quorate_system::failure::Exit;
 
-use crate::client::committed;
+use crate::edit::current::CurrentDocument;
 use crate::terminal::console::Outcome;
 
 /// Runs `command` for the node name `typed`. If the command is rejected and `typed` differs only in
@@ -18,7 +18,10 @@ pub(crate) fn in_any_case(
 ) -> Outcome {
     command(typed).or_else(|failure| {
         let is_refused = matches!(failure.exit, Exit::No | Exit::BadData);
-        if is_refused && let Some(member) = in_other_case(socket, typed) {
+        if is_refused
+            && let Ok(current) = CurrentDocument::of(socket)
+            && let Some(member) = in_other_case(&current.document.config.members, typed)
+        {
             return command(&member);
         }
         Err(failure)
@@ -26,10 +29,9 @@ pub(crate) fn in_any_case(
 }
 
 /// Returns the member whose name differs from `typed` only in case. Returns `None` if there is no
-/// such member, if there are several, or if the daemon does not respond.
-pub(crate) fn in_other_case(socket: &ResolvedPath, typed: &NodeId) -> Option<NodeId> {
-    let config = cluster::parse_agreed(&committed(socket).ok()?.body, "cluster.yaml").ok()?;
-    let names: Vec<&str> = config.members.all().map(|member| member.id.as_str()).collect();
+/// such member, or if there are several.
+pub(crate) fn in_other_case(members: &Membership, typed: &NodeId) -> Option<NodeId> {
+    let names: Vec<&str> = members.all().map(|member| member.id.as_str()).collect();
     // `meant` returns the only name that matches `typed` apart from case. If there is none, it
     // returns `typed` itself, which the filter turns into `None`.
     NodeId::new(meant(typed.as_str(), &names)).filter(|member| member != typed)

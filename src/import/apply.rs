@@ -6,25 +6,28 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use quorate_cli::args::{Args, UsageError};
-use quorate_cli::client::{self, ANSWER_LIMIT, ClientError, committed};
+use quorate_cli::client::{self, ANSWER_LIMIT, ClientError};
 use quorate_cli::command::{DRY_RUN, Flag, WAIT, switch};
 use quorate_cli::commands::services::{self, FileChange};
+use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::edit::propose::{self, DECIDED_WITHIN, TRY_EVERY, conclude, is_moved};
 use quorate_cli::edit::rebase::ask_yes_or_no;
+use quorate_cli::edit::review;
 use quorate_cli::input::{self, invalid};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_cli::terminal::diff::difference;
 use quorate_cli::terminal::width::sanitized;
 use quorate_monitor::commands::probe::{probe_all, proposal_of_nodes};
 use quorate_monitor::formats::{ProbesReport, ReportedOutcome};
-use quorate_monitor::settings::{FullSections, Monitoring, fragment};
+use quorate_monitor::settings::{self, Monitoring, fragment};
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::names::{abridged, count};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service::ServiceAddress;
-use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue, changes};
-use quorate_settings::{duration, service};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue, changes};
+use quorate_settings::{ConfigError, duration, service};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::StatusReport;
@@ -93,8 +96,9 @@ impl ApplyFlags {
         marked: Option<&[String]>,
         console: &mut Console<'_>,
     ) -> Outcome {
-        let merge = |body: &str| -> Result<_, Failure> {
-            let mut merged = fragment::merge(body, lines, name).map_err(invalid)?;
+        let merge = |before: &CurrentDocument| -> Result<_, Failure> {
+            let mut merged =
+                fragment::merge(&before.document.source, lines, name).map_err(invalid)?;
             let note = if self.chooses_default {
                 default_contacts::add(&mut merged, marked)?
             } else {
@@ -104,9 +108,9 @@ impl ApplyFlags {
         };
 
         self.await_master(socket)?;
-        let mut before = committed(socket)?;
-        propose::require_secrets(&before.body)?;
-        let (mut merged, default_note) = merge(&before.body)?;
+        let mut before = CurrentDocument::of(socket)?;
+        before.require_secrets()?;
+        let (mut merged, default_note) = merge(&before)?;
         for message in &merged.renamed {
             console.note(message);
         }
@@ -114,8 +118,8 @@ impl ApplyFlags {
         // This node's copy of cluster.yaml already has everything that the import would add. But
         // the copy may be outdated, so ask the cluster, and start again if there is a newer
         // revision.
-        if merged.text == before.body {
-            let report = propose::unchanged(socket, &before, self.timeout)?;
+        if merged.text == before.report.body {
+            let report = propose::unchanged(socket, &before.report, self.timeout)?;
             if is_moved(&report) {
                 return self.add_checks(socket, lines, name, marked, console);
             }
@@ -123,20 +127,8 @@ impl ApplyFlags {
             return report_conflicts(&merged.differences);
         }
 
-        // Show the changes, and the warnings that they introduce.
-        let document = ClusterDocument::parse(&merged.text, name).map_err(invalid)?;
-        let warnings = propose::check(&before.body, &document, "", name).map_err(invalid)?;
-        console.print(&difference(&before.body, &merged.text, ["committed", "wanted"]))?;
-        let old_document = ClusterDocument::committed(&before.body).map_err(invalid)?;
-        let old_warnings = propose::warnings(&old_document);
-        for warning in warnings.iter().filter(|warning| !old_warnings.contains(warning)) {
-            console.note(warning);
-        }
-        propose::warn_of_outdated_voters(socket, &merged.text, console)?;
-
-        if let Some(settings) = &FullSections::of(&document).monitoring {
-            self.try_checks(socket, &merged.text, settings, &merged.checks, console)?;
-        }
+        let document = preview(socket, &before.document, &merged.text, name, console)?;
+        self.try_checks(socket, &document, &merged.checks, console)?;
 
         if let Some(note) = &default_note {
             console.note(note);
@@ -152,15 +144,15 @@ impl ApplyFlags {
         let asked = Stopwatch::start();
         loop {
             let left = asked.left_of(self.timeout);
-            let report = propose::propose(socket, before.revision, &merged.text, left)?;
+            let report = propose::propose(socket, before.report.revision, &merged.text, left)?;
             if !is_moved(&report) || left.is_zero() {
                 conclude(report, Format::Text, console)?;
                 break;
             }
 
             pause(TRY_EVERY);
-            before = committed(socket)?;
-            let (again, again_note) = merge(&before.body)?;
+            before.refresh(socket)?;
+            let (again, again_note) = merge(&before)?;
 
             // Fail if the new merge would add a check that the user has not seen in the preview.
             // That happens if cluster.yaml had the check at the time of the preview, and the
@@ -286,15 +278,16 @@ impl ApplyFlags {
     }
 
     /// Probes the checks called `names` once from all nodes, and reports those that would alert.
-    /// `body` is the text of cluster.yaml with the new checks.
+    /// `document` is cluster.yaml with the new checks.
     fn try_checks(
         self,
         socket: &ResolvedPath,
-        body: &str,
-        settings: &Monitoring,
+        document: &ClusterDocument,
         names: &[String],
         console: &mut Console<'_>,
     ) -> Result<(), Failure> {
+        let Some(settings) = settings::of(document) else { return Ok(()) };
+
         // Paused checks are not probed. Neither are `beat` checks, which have no target and only
         // wait for a job to report in.
         let mut probed = Vec::new();
@@ -319,7 +312,7 @@ impl ApplyFlags {
         }
 
         let timeout_max = if is_many { TIMEOUT_OF_MANY } else { Duration::MAX };
-        let bodies = fragment::for_probes(body, settings, &probed, timeout_max);
+        let bodies = fragment::for_probes(document, &probed, timeout_max);
 
         // Pair each check with a minimal cluster.yaml that defines it. The closure tells
         // `probe_all` whether a check is a `beat` (heartbeat) check. Those were filtered out above,
@@ -379,6 +372,26 @@ impl ApplyFlags {
             Err(unchanged(Exit::No, "declined"))
         }
     }
+}
+
+/// Reviews the edit from `before` to the merged `text`, shows it, and returns the new document.
+/// `name` is the name of the imported file.
+fn preview(
+    socket: &ResolvedPath,
+    before: &ClusterDocument,
+    text: &str,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Result<ClusterDocument, Failure> {
+    // The user has not seen the merged text, so its line numbers would mislead.
+    let refusal = |problem| invalid(ConfigError { line: None, column: None, ..problem });
+    let edited = EditedDocument::of_text(before, text, name).map_err(refusal)?;
+    let review = review::accepted(before, &edited).map_err(refusal)?;
+
+    console.print(&difference(&before.source, &edited.document.source, ["committed", "wanted"]))?;
+    review::show_warnings(socket, &review, &edited.document, console)?;
+    review::show_consequences(&review, console);
+    Ok(edited.document)
 }
 
 /// The results of probing the imported checks before they are added.
@@ -521,9 +534,9 @@ fn election_edits(
     differences: &mut Vec<String>,
     console: &mut Console<'_>,
 ) -> Result<Vec<YamlEdit>, Failure> {
-    let body = committed(socket)?.body;
+    let before = CurrentDocument::of(socket)?.document;
     let tree: Value =
-        serde_json::from_slice(changes::as_json(&body).as_bytes()).unwrap_or_default();
+        serde_json::from_slice(changes::as_json(&before.source).as_bytes()).unwrap_or_default();
 
     let mut edits = Vec::new();
     for (key, imported_value) in [("policy", "priority"), ("failback", &imported.failback)] {
@@ -551,9 +564,9 @@ fn election_edits(
         }
     }
 
-    let text =
-        yaml_edit::write(&body, &edits).map_err(|error| unchanged(Exit::No, &error.to_string()))?;
-    console.print(&difference(&body, &text, ["committed", "wanted"]))?;
+    let edited = EditedDocument::of_keys(&before, &edits)
+        .map_err(|error| unchanged(Exit::No, &error.to_string()))?;
+    console.print(&difference(&before.source, &edited.document.source, ["committed", "wanted"]))?;
     Ok(edits)
 }
 

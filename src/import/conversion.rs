@@ -18,15 +18,17 @@
 //! In this file, the parameter `noun` is the kind of an entry, such as `check` or `contact`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use quorate_alerting::config::{CHECKS_MAX, CONTACTS_MAX, NAME_BYTES_MAX};
 use quorate_monitor::settings::DOCUMENT_BYTES_MAX;
 use quorate_monitor::settings::pages::PAGES_MAX;
 use quorate_monitor::settings::silences::SILENCES_MAX;
 use quorate_protocol::text::one_line;
+use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::names::count;
 use quorate_settings::yaml_edit::YamlValue;
-use quorate_settings::{ConfigError, cluster};
+use quorate_settings::{ConfigError, YamlText};
 
 use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
@@ -238,6 +240,17 @@ impl Conversion {
         Some(name)
     }
 
+    /// Returns whether a further check would exceed the limit. If so, the check `wanted` is counted
+    /// as left out, and need not be converted.
+    pub(super) fn skips_check(&mut self, wanted: &str) -> bool {
+        let Err(why) = within_limit(Ok(EntryDraft::default()), self.checks.len(), CHECKS_MAX)
+        else {
+            return false;
+        };
+        self.accept("check", wanted, &Foreign::default(), Err(why));
+        true
+    }
+
     fn find_contact(&self, id_or_name: &str) -> Option<&Accepted> {
         let by_id = self.contacts.iter().find(|contact| contact.id == id_or_name);
         by_id.or_else(|| self.contacts.iter().find(|contact| contact.name == id_or_name))
@@ -367,13 +380,19 @@ impl Conversion {
     fn validate_and_reserve(&mut self, noun: &str, name: &str, drafted: Drafted) -> Drafted {
         let mut entry = drafted?;
         entry.entries.insert(0, ("name".to_owned(), YamlValue::Word(name.to_owned())));
-        let entry = validated(noun, entry)?;
+        let bytes_with = |entry: &EntryDraft| {
+            let bytes = self.bytes + section("", &mut std::iter::once(entry)).len();
+            if bytes <= ENTRIES_BYTES_MAX {
+                Ok(bytes)
+            } else {
+                Err("cluster.yaml would be too large")
+            }
+        };
 
-        let bytes = self.bytes + section("", &mut std::iter::once(&entry)).len();
-        if bytes > ENTRIES_BYTES_MAX {
-            return Err("cluster.yaml would be too large".to_owned());
-        }
-        self.bytes = bytes;
+        // An entry that does not fit need not be validated. Validation may add comments, though.
+        bytes_with(&entry)?;
+        let entry = validated(noun, entry)?;
+        self.bytes = bytes_with(&entry)?;
         Ok(entry)
     }
 
@@ -409,7 +428,7 @@ impl Conversion {
     }
 
     /// Returns the converted configuration as lines for cluster.yaml.
-    pub(super) fn lines(&self) -> Result<String, String> {
+    pub(super) fn lines(&self) -> Result<YamlText, String> {
         let mut text = section("checks", &mut self.checks.iter().map(|check| &check.entry))
             + &section("contacts", &mut self.contacts.iter().map(|contact| &contact.entry));
         if text.is_empty() {
@@ -437,8 +456,7 @@ impl Conversion {
 
         // The entries were validated one by one so far. Validate them together.
         parse(&text)
-            .map_err(|error| format!("it does not fit into a cluster.yaml: {}", error.message))?;
-        Ok(text)
+            .map_err(|error| format!("it does not fit into a cluster.yaml: {}", error.message))
     }
 }
 
@@ -548,14 +566,21 @@ fn is_optional(entry: &EntryDraft, index: usize) -> bool {
 /// Validates `entry` by parsing a cluster.yaml in which it is the only entry. The section is the
 /// plural of `noun`: a `check` goes into `checks`.
 fn parse_entry(noun: &str, entry: &EntryDraft) -> Result<(), ConfigError> {
-    parse(&section(&format!("{noun}s"), &mut std::iter::once(entry)))
+    parse(&section(&format!("{noun}s"), &mut std::iter::once(entry))).map(drop)
 }
 
 /// Validates `lines` by parsing them as part of a minimal cluster.yaml.
-fn parse(lines: &str) -> Result<(), ConfigError> {
-    let id = "a".repeat(32);
-    let node = format!("{{id: a, address: \"a:1\", key: \"SHA256:{id}{id}\", storage: {id}}}");
-    cluster::parse(&format!("{lines}cluster: a\nid: {id}\nnodes: [{node}]\n"), "").map(drop)
+fn parse(lines: &str) -> Result<YamlText, ConfigError> {
+    static CLUSTER: LazyLock<ClusterDocument> = LazyLock::new(|| {
+        let id = "a".repeat(32);
+        let node = format!("{{id: a, address: \"a:1\", key: \"SHA256:{id}{id}\", storage: {id}}}");
+        ClusterDocument::parse(&format!("cluster: a\nid: {id}\nnodes: [{node}]\n"), "")
+            .expect("this text is valid")
+    });
+
+    let text = YamlText::read(lines, "")?;
+    CLUSTER.check_sections(&text)?;
+    Ok(text)
 }
 
 /// Returns `drafted`, or an error if `count` entries already exhaust the limit `most`.

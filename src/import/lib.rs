@@ -50,7 +50,6 @@ use quorate_cli::input;
 use quorate_cli::terminal::console::{Console, Outcome};
 use quorate_monitor::settings::fragment;
 use quorate_protocol::text::one_line;
-use quorate_settings::masks;
 use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
 
@@ -227,18 +226,19 @@ fn import_checks(
     let bad = |why: &str| Failure::new(Exit::BadData, format!("{name}: {why}"));
     let mut conversion = Conversion::default();
     let tool = convert(name, sources, lookup, &mut conversion, console)?;
-    let lines = conversion.lines().map_err(|why| bad(&why))?;
+    let converted = conversion.lines().map_err(|why| bad(&why))?;
+    let lines = converted.text();
     let summary = conversion.summary(tool);
 
     if let Some((flags, paths)) = to {
         console.note(&summary);
         let marked = conversion.marked_contacts.as_deref();
-        return flags.add_checks(&paths.socket, &lines, "the converted file", marked, console);
+        return flags.add_checks(&paths.socket, lines, "the converted file", marked, console);
     }
 
     console.print(&format!("# {summary}\n{lines}"))?;
     console.note(&format!("{summary} Review the output, and add it with --apply."));
-    if masks::has_secrets(&lines) {
+    if converted.has_secrets() {
         console.note("The output contains the secrets of the file.");
     }
     Ok(Exit::Done)

@@ -14,7 +14,10 @@
 //! | `parse` | strict | the protocol's `ClusterConfig` |
 //! | `parse_agreed`, `parse_config` | lenient | the protocol's `ClusterConfig` |
 //! | `usual_spelling` | strict | the text to store |
-//! | `document` | strict, then lenient | the `Document` to replicate |
+//! | `first_document` | strict | all sections, in canonical spelling |
+//! | `document` | strict | the `Document` to replicate |
+//!
+//! An edit of an existing file takes another way in: see [`super::edited`].
 //!
 //! All of them go through `read`. This file has the declarations of the keys first, then these
 //! functions, and then the parsers of single values. The module `members` validates `nodes`.
@@ -31,6 +34,7 @@ use quorate_protocol::membership::{
 };
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, Position, StorageId, Term};
+use quorate_system::time_zone;
 
 use self::members::membership;
 use super::decode::unix_line_ends;
@@ -40,14 +44,14 @@ use super::keys::{
     DURATION, File, Key, Mapping, SWITCH, TEXT, Type, ValueType, choice, count, entries, keys,
     mapping, text, whole,
 };
-use super::masks::refuse_masks;
+use super::masks::{self, refuse_masks};
 use super::names::{of_policy, of_role};
 use super::operators::{self, Operator};
 use super::pending_members::{self, Invite, PendingMembers};
-use super::reader::{Field, Requirement, Source, Strictness};
+use super::reader::{Field, Requirement, Respelling, Source, Strictness};
 use super::suggest::is_same;
 use super::zones::NamedZones;
-use super::{names, overrides, service, spelling, timing, yaml, yaml_edit};
+use super::{YamlText, names, overrides, service, spelling, timing, yaml, yaml_edit};
 
 pub use super::template::{node_line, template};
 
@@ -226,6 +230,8 @@ pub(super) const PEER_ADDRESS: Type<String> =
 /// A parsed cluster.yaml with all its sections.
 #[derive(Debug)]
 pub struct ClusterDocument {
+    /// The text and the tree from which the other fields were read.
+    pub source: YamlText,
     /// The settings that the election and replication protocol depends on.
     pub config: ClusterConfig,
     /// The open invitations, and the observers that wait for promotion.
@@ -248,6 +254,10 @@ impl ClusterDocument {
     /// Parses a cluster.yaml that a user may have written, so unknown keys are errors. `file` is
     /// the file name for error messages.
     pub fn parse(text: &str, file: &str) -> Result<Self, ConfigError> {
+        Self::strictly(&YamlText::read(text, file)?, file)
+    }
+
+    pub(super) fn strictly(text: &YamlText, file: &str) -> Result<Self, ConfigError> {
         read(text, file, Strictness::Strict).map(|(document, _)| document)
     }
 
@@ -256,7 +266,25 @@ impl ClusterDocument {
     /// Keys and values from a later release are ignored, and `config.is_understood` is then false.
     /// In that case this node still stores the file and votes, but does not become master (R44).
     pub fn committed(text: &str) -> Result<Self, ConfigError> {
-        read(text, FILE_NAME, Strictness::Lenient).map(|(document, _)| document)
+        Self::leniently(&YamlText::read(text, FILE_NAME)?, FILE_NAME)
+    }
+
+    pub(super) fn leniently(text: &YamlText, file: &str) -> Result<Self, ConfigError> {
+        read(text, file, Strictness::Lenient).map(|(document, _)| document)
+    }
+
+    /// Validates `text`, which has only sections for monitoring, as a part of this file.
+    pub fn check_sections(&self, text: &YamlText) -> Result<(), ConfigError> {
+        let source =
+            Source::of(text.clone(), "", Strictness::Strict).respelled(spelling::of_document);
+        let ClusterConfig { name, members, .. } = &self.config;
+        let bytes = self.text().len() + text.text().len();
+        let context = SectionContext { cluster: name, members, bytes };
+        extension::read_sections(&source.table(file().top)?, &context).map(drop)
+    }
+
+    pub fn text(&self) -> &str {
+        self.source.text()
     }
 
     /// Returns the parsed form of `document` without parsing its body again. The result was cached
@@ -273,6 +301,15 @@ impl ClusterDocument {
         let config = self.config.clone();
         ClusterConfig { whole: OpaqueDocument(Some(Arc::new(self))), ..config }
     }
+
+    /// Converts `self`, which must be in canonical spelling, into the `Document` that the cluster
+    /// replicates.
+    pub fn into_revision(self, position: Position, revision: u64) -> Document {
+        let body = Arc::clone(self.source.text());
+        let hash = hash(&body);
+        let config = Arc::new(self.into_config());
+        Document { position, revision, hash, body, config, byline: None, attachment: None }
+    }
 }
 
 /// Parses a user's text with [`ClusterDocument::parse`], and returns the protocol's configuration.
@@ -283,25 +320,25 @@ pub fn parse(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
 /// Parses a committed cluster.yaml like [`ClusterDocument::committed`], ignoring unknown keys, and
 /// returns the protocol's configuration.
 pub fn parse_agreed(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
-    read(text, file, Strictness::Lenient).map(|(document, _)| document.into_config())
+    ClusterDocument::leniently(&YamlText::read(text, file)?, file).map(ClusterDocument::into_config)
 }
 
 /// Parses a cluster.yaml. The returned `Source` lists the values that must be rewritten because
 /// earlier releases would reject their spelling.
 fn read<'a>(
-    text: &'a str,
+    text: &YamlText,
     file: &'a str,
     strictness: Strictness,
 ) -> Result<(ClusterDocument, Source<'a>), ConfigError> {
-    let source = Source::read(text, file, strictness)?.respelled(spelling::of_document);
+    let source = Source::of(text.clone(), file, strictness).respelled(spelling::of_document);
     let table = source.table(self::file().top)?;
 
     let top = TopKeys::read(&table)?;
     let (members, newcomers) = membership(&table, top.election.require_freshest)?;
     let AccessKeys { invites, operators } = AccessKeys::read(&table)?;
 
-    let context =
-        SectionContext { cluster: top.cluster.as_str(), members: &members, bytes: text.len() };
+    let bytes = text.text().len();
+    let context = SectionContext { cluster: top.cluster.as_str(), members: &members, bytes };
     let sections = extension::read_sections(&table, &context)?;
 
     // If the file enables monitoring or the web interface, only a node with the full build may
@@ -334,6 +371,7 @@ fn read<'a>(
     let pending = PendingMembers { invites, newcomers };
     let forced = top.forced.flatten();
     let document = ClusterDocument {
+        source: text.clone(),
         config,
         pending,
         operators,
@@ -346,11 +384,25 @@ fn read<'a>(
     Ok((document, source))
 }
 
-/// Validates `text`, and returns it with its checks, contacts and maintenance windows rewritten in
-/// their canonical [`spelling`].
-pub(super) fn with_usual_entries(text: &str, file: &str) -> Result<String, ConfigError> {
-    let (_, source) = read(text, file, Strictness::Strict)?;
-    source.usual_text().unwrap_or_else(|| Ok(text.to_owned()))
+/// Validates `text`, and rewrites its checks, contacts and maintenance windows in their canonical
+/// [`spelling`]. Also returns the values of the other sections that are not in that spelling.
+pub(super) fn with_usual_entries(
+    text: &YamlText,
+    file: &str,
+) -> Result<(ClusterDocument, Vec<Respelling>), ConfigError> {
+    let (document, source) = read(text, file, Strictness::Strict)?;
+    let Some(usual) = source.usual_text().transpose()? else {
+        return Ok((document, source.into_respellings()));
+    };
+
+    // Other nodes read the text without normalizing it. If a second round would change it further,
+    // read it as they do, so that all nodes get the same result.
+    let (document, source) = read(&usual, file, Strictness::Strict)?;
+    let document = match source.usual_text() {
+        None => document,
+        Some(_) => ClusterDocument::leniently(&usual, file)?,
+    };
+    Ok((document, source.into_respellings()))
 }
 
 /// Returns `text` with Unix line endings and with every value in its canonical spelling. The rest
@@ -359,13 +411,12 @@ pub(super) fn with_usual_entries(text: &str, file: &str) -> Result<String, Confi
 /// With Unix line endings, the hash of cluster.yaml does not depend on the system on which it was
 /// edited. The canonical spellings let nodes with an earlier release understand the file.
 pub fn usual_spelling(text: &str, file: &str) -> Result<String, ConfigError> {
-    parse_and_normalize(text, file).map(|(text, _)| text)
+    normalized(&user_text(text, file)?, file).map(|document| document.text().to_owned())
 }
 
-/// Parses `text` strictly. Returns the text in its canonical spelling, and the parsed file.
-fn parse_and_normalize(text: &str, file: &str) -> Result<(String, ClusterDocument), ConfigError> {
-    // Undo two changes that other tools may have made. Restore Unix line endings, and restore the
-    // key `on`, which a YAML 1.1 tool rewrites as `true`.
+/// Parses a user's cluster.yaml as YAML, after undoing what other programs may have done to it.
+pub(super) fn user_text(text: &str, file: &str) -> Result<YamlText, ConfigError> {
+    // Restore Unix line endings, and restore the key `on`, which a YAML 1.1 tool rewrites as `true`.
     let text = yaml::restore_on_key(unix_line_ends(text.to_owned()));
 
     // The cluster replicates some internal data in a YAML comment that starts with
@@ -373,36 +424,27 @@ fn parse_and_normalize(text: &str, file: &str) -> Result<(String, ClusterDocumen
     // user may have copied it into `text`. Remove it.
     let is_text = |line: &&str| !line.starts_with(ATTACHMENT_MARK);
     let text: String = text.split_inclusive('\n').filter(is_text).collect();
-
-    let (parsed, source) = read(&text, file, Strictness::Strict)?;
-    refuse_masks(&text, file)?;
-
-    // The text is normalized in two steps. This first step rewrites the monitoring sections in
-    // their canonical form. It also collects `respellings` for the second step: the remaining
-    // values whose spelling earlier releases reject, such as `LAN` for `lan`.
-    let (text, respellings) = match source.usual_text().transpose()? {
-        Some(usual) => {
-            let (_, usual_source) = read(&usual, file, Strictness::Strict)?;
-            let respellings = usual_source.into_respellings();
-            (usual, respellings)
-        }
-        None => (text.clone(), source.into_respellings()),
-    };
-    let Some(first) = respellings.first() else { return Ok((text, parsed)) };
-
-    // Rewrite the values in `respellings` in their canonical spelling. If the rewrite fails, return
-    // an error that asks the user to correct the first value.
-    match yaml_edit::respell(&text, &respellings) {
-        Some(usual) if is_correctly_respelled(&usual, file, &parsed) => Ok((usual, parsed)),
-        Some(_) | None => Err(first.problem(&text, file)),
-    }
+    YamlText::read(&text, file)
 }
 
-/// Checks the result of rewriting the spelling of values. Returns true if the rewritten `text`
-/// still has the same configuration as `original`, and no value is left to rewrite.
-fn is_correctly_respelled(text: &str, file: &str, original: &ClusterDocument) -> bool {
-    let Ok((document, source)) = read(text, file, Strictness::Strict) else { return false };
-    document.config == original.config && source.into_respellings().is_empty()
+/// Reads `text` strictly, and returns the document to store, with every value in its canonical
+/// spelling.
+pub(super) fn normalized(text: &YamlText, file: &str) -> Result<ClusterDocument, ConfigError> {
+    let (document, respellings) = with_usual_entries(text, file)?;
+    refuse_masks(text, file)?;
+    let Some(first) = respellings.first() else { return Ok(document) };
+
+    // Rewrite the remaining values, such as `LAN` for `lan`. The result must have the same
+    // configuration, and no value that is left to rewrite. Otherwise ask the user to correct the
+    // first value.
+    if let Some(usual) = yaml_edit::respell(&document.source, &respellings)
+        && let Ok((respelled, remaining)) = with_usual_entries(&usual, file)
+        && respelled.config == document.config
+        && remaining.is_empty()
+    {
+        return Ok(respelled);
+    }
+    Err(first.problem(&document.source, file))
 }
 
 /// Parses a user's cluster.yaml, and builds the `Document` that the cluster replicates. The
@@ -414,27 +456,16 @@ pub fn document(
     position: Position,
     revision: u64,
 ) -> Result<Document, ConfigError> {
-    document_and_zones(text, file, position, revision).map(|(document, _)| document)
+    Ok(normalized(&user_text(text, file)?, file)?.into_revision(position, revision))
 }
 
-/// Builds a `Document` as the function `document` does, and also returns the time zones that the
-/// text refers to.
-pub fn document_and_zones(
-    text: &str,
-    file: &str,
-    position: Position,
-    revision: u64,
-) -> Result<(Document, NamedZones), ConfigError> {
-    let (text, ClusterDocument { zones, .. }) = parse_and_normalize(text, file)?;
-
-    // Other nodes will parse the normalized text leniently. Parse it the same way here, so that all
-    // nodes get the same result.
-    let config = parse_agreed(&text, file)?;
-
-    let hash = hash(&text);
-    let body = text.into();
-    let config = Arc::new(config);
-    Ok((Document { position, revision, hash, body, config, byline: None, attachment: None }, zones))
+/// Parses the file from which a user founds a cluster. No secret is stored yet, so it must not have
+/// even a part of a mask.
+pub fn first_document(text: &str, file: &str) -> Result<ClusterDocument, ConfigError> {
+    let nothing = YamlText::read("", file)?;
+    let document = normalized(&masks::restored(&user_text(text, file)?, &nothing, file)?, file)?;
+    document.zones.check("", &document.source, file, time_zone::is_unknown)?;
+    Ok(document)
 }
 
 /// Parses a cluster.yaml that was read from the state file or received from a peer.

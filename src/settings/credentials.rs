@@ -25,7 +25,7 @@ use super::cluster::ClusterDocument;
 use super::error::ConfigError;
 use super::operators::{Operator, Permission};
 use super::pending_members::Invite;
-use super::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use super::yaml_edit::{YamlEdit, YamlValue};
 
 /// The number of leading digits of a key's fingerprint that go into a credential id.
 const FINGERPRINT_DIGITS: usize = 16;
@@ -231,11 +231,9 @@ impl Credentials {
     }
 }
 
-/// Edits the cluster.yaml `text` so that it does not bring back the revoked credentials in `found`,
-/// and returns the result.
-pub fn keep_revoked(text: &str, found: &[Readmission]) -> Result<String, YamlEditError> {
-    let edits: Vec<YamlEdit> = found.iter().flat_map(|it| it.edits.clone()).collect();
-    yaml_edit::write(text, &edits)
+/// Returns the edits that keep a cluster.yaml from bringing back the revoked credentials in `found`.
+pub fn edits_to_keep_revoked(found: &[Readmission]) -> Vec<YamlEdit> {
+    found.iter().flat_map(|it| it.edits.clone()).collect()
 }
 
 /// Lists the readmitted credentials for a message, as in `operator anna and invitation 3f9a1c2e`.

@@ -14,14 +14,15 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::YamlText;
 use super::cluster;
 use super::error::ConfigError;
 use super::keys::{Key, KeyDefault, Mapping, Secrecy, ValueType};
 use super::masks;
 use super::merge::get;
-use super::spans::{Spans, Step};
+use super::spans::Step;
 use super::spelling::{self, Entries};
-use super::yaml::{self, YamlNode};
+use super::yaml::YamlNode;
 
 /// The keys whose value is the address that a check or contact connects to. Keys that hold a secret
 /// URL, such as that of a webhook, are destinations too. They are recognized by `is_secret_url`
@@ -77,24 +78,29 @@ pub(super) fn refuse_moved_secrets(
 /// Fails if the edited `text` would send a stored secret to a new host. In `text`, secrets appear
 /// as `REDACTED-…` placeholders (masks). `known` is the stored cluster.yaml, which holds the real
 /// secrets.
-pub fn refuse_moved_masks(text: &str, known: &str, file: &str) -> Result<(), ConfigError> {
-    if masks::masks_in(text).next().is_none() {
+pub fn refuse_moved_masks(
+    text: &YamlText,
+    known: &YamlText,
+    file: &str,
+) -> Result<(), ConfigError> {
+    if !text.has_masks() {
         return Ok(());
     }
-
-    let known = masks::masked(known);
+    let unusual = || ConfigError::new(file, "the secrets of cluster.yaml cannot be located");
+    let known = known.masked().ok_or_else(unusual)?;
     let stored = secrets_of_document(&known);
+    let stored_by_key: BTreeMap<_, _> = stored.iter().rev().map(|it| (&it.place.key, it)).collect();
 
     // For each mask (the placeholder of a stored secret), record the hosts to which the secret is
     // sent at present. The list is empty for a secret that is never sent, such as a password hash.
     let mut hosts_by_mask: BTreeMap<_, &[String]> =
-        masks::masks_in(&known).map(|it| (it, &[][..])).collect();
+        masks::masks_in(known.text()).map(|it| (it, &[][..])).collect();
     for secret in &stored {
         hosts_by_mask.extend(secret.masks().map(|mask| (mask, &secret.hosts[..])));
     }
 
     for secret in secrets_of_document(text) {
-        let same_place = stored.iter().find(|it| it.place.key == secret.place.key);
+        let same_place = stored_by_key.get(&secret.place.key);
 
         for mask in secret.masks() {
             let allowed_hosts: &[String] = match (hosts_by_mask.get(mask).copied(), same_place) {
@@ -110,7 +116,10 @@ pub fn refuse_moved_masks(text: &str, known: &str, file: &str) -> Result<(), Con
             };
 
             if let Err(why) = secret.refuse_other_hosts(allowed_hosts) {
-                return Err(moved_mask_error(why, &secret.place, text, file));
+                return Err(text.problem_at(&secret.place.path, file, &why).hint(
+                    "remove its mask, or write the secret itself; a `set` command that changes \
+                     the host also accepts the mask",
+                ));
             }
         }
     }
@@ -118,25 +127,11 @@ pub fn refuse_moved_masks(text: &str, known: &str, file: &str) -> Result<(), Con
     Ok(())
 }
 
-/// Builds the error with the message `why` for the mask at `place` in `text`.
-fn moved_mask_error(why: String, place: &Place, text: &str, file: &str) -> ConfigError {
-    // `place` uses the canonical names of keys, but the user may have typed aliases.
-    let location = yaml::read(text, file).ok().and_then(|typed| {
-        let path = spelling::typed_path(&typed, &place.path);
-        Spans::scan(text, &typed)?.location(&path)
-    });
-
-    ConfigError::new(file, why).at(location).hint(
-        "remove its mask, or write the secret itself; a `set` command that changes the \
-         host also accepts the mask",
-    )
-}
-
 /// Fails if `merged` would send a secret to a new host. `merged` is the result of merging the two
 /// cluster.yaml texts in `sides`. A host is new if neither of those texts sends the secret there.
 pub fn refuse_merged_secrets(
-    merged: &str,
-    sides: [&str; 2],
+    merged: &YamlText,
+    sides: [&YamlText; 2],
     file: &str,
 ) -> Result<(), ConfigError> {
     let stored: Vec<_> = sides.into_iter().flat_map(secrets_of_document).collect();
@@ -204,7 +199,7 @@ impl Place {
 
         let mut placed = Vec::new();
         for (index, item) in items.iter().enumerate() {
-            let name = item.at(&[Step::Key("name".into())]).map(spelling::scalar);
+            let name = item.get("name").map(spelling::scalar);
             let word = name.unwrap_or_else(|| index.to_string());
             placed.push((self.below(Step::Item(index), &word), item));
         }
@@ -212,10 +207,9 @@ impl Place {
     }
 }
 
-/// Returns the secrets in the cluster.yaml `text`, each with the hosts that it is sent to. Returns
-/// an empty list if `text` is not valid YAML. The syntax error is reported later, by the parser.
-fn secrets_of_document(text: &str) -> Vec<SentSecret> {
-    let mut tree = yaml::read(text, "").unwrap_or(YamlNode::Nothing);
+/// Returns the secrets in the cluster.yaml `text`, each with the hosts that it is sent to.
+fn secrets_of_document(text: &YamlText) -> Vec<SentSecret> {
+    let mut tree = text.tree().clone();
     spelling::of_document(&mut tree);
     let YamlNode::Table(entries) = tree else { return Vec::new() };
     sent_secrets(cluster::file().top, &entries, &Place::default())

@@ -17,14 +17,15 @@ use std::sync::OnceLock;
 
 use quorate_protocol::membership::Membership;
 
+use super::YamlText;
 use super::cluster::ClusterDocument;
 use super::error::ConfigError;
 use super::keys::{File, Key, Secrecy, TEXT};
-use super::masks;
-use super::reader::{Table, located};
+use super::reader::Table;
+use super::review::Rename;
 use super::service_probe::ServiceTest;
 use super::spans::Step;
-use super::yaml::{self, YamlNode};
+use super::yaml::YamlNode;
 
 /// The common ending of the error messages with which the small build rejects a feature that it
 /// lacks.
@@ -43,10 +44,8 @@ pub struct Extension {
     pub read_sections: ReadSections,
     /// Returns whether a text consists only of monitoring sections.
     pub is_fragment: fn(&str) -> bool,
-    /// Implements [`unrecognized_renames`].
-    pub unrecognized_renames: fn(&str, &str) -> Vec<String>,
-    /// Implements [`new_warning`].
-    pub new_warning: fn(&str, &str, u64) -> Option<String>,
+    /// Compares the monitoring sections of an old and a new cluster.yaml.
+    pub review: fn(&ClusterDocument, &ClusterDocument) -> SectionsReview,
     /// The declaration of a service file with all kinds of probes.
     pub service_file: &'static File,
     /// Parses the kind and the target of a probe in a service file.
@@ -97,6 +96,19 @@ pub trait Sections: Any + Debug + Send + Sync {
     fn warnings_at(&self, now_ms: u64) -> Vec<String>;
 }
 
+/// The part of the [review](super::review) of an edit that only the full build can make.
+#[derive(Default)]
+pub struct SectionsReview {
+    /// The checks and contacts that keep their history under another name.
+    pub renames: Vec<Rename>,
+    /// Warnings about entries that the user may have meant to rename.
+    pub missed_renames: Vec<String>,
+    /// One sentence for each public page that gains checks.
+    pub publications: Vec<String>,
+    /// The reason for refusing the edit, if it publishes checks as a side effect.
+    pub disclosure: Option<String>,
+}
+
 /// The kinds of named entries in the monitoring sections.
 #[derive(Clone, Copy, Debug)]
 pub enum NameKind {
@@ -134,17 +146,10 @@ pub fn refuse_fragment(text: &str, file: &str) -> Result<(), ConfigError> {
     Err(problem.hint("`quorate import FILE --apply` adds it to the cluster; --dry-run checks it"))
 }
 
-/// Returns warnings if the edit from `before` to `after` both removes and adds checks or contacts.
-/// The user may have meant to rename an entry, but quorate has treated the change as a removal and
-/// an addition.
-pub fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
-    installed().map_or_else(Vec::new, |extension| (extension.unrecognized_renames)(before, after))
-}
-
-/// Returns a warning that applies to the new cluster.yaml, `after`, but not to the old one,
-/// `before`. This includes the time-dependent warnings from [`Sections::warnings_at`].
-pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
-    (installed()?.new_warning)(before, after, now_ms)
+/// Returns what the edit from `old` to `new` means for monitoring. In the small build, the result is
+/// empty.
+pub(super) fn review(old: &ClusterDocument, new: &ClusterDocument) -> SectionsReview {
+    installed().map_or_else(SectionsReview::default, |extension| (extension.review)(old, new))
 }
 
 /// Merges `files` into the uptime history in `state_dir`, which no daemon may be using.
@@ -268,27 +273,19 @@ pub fn has_unread_sections(document: &ClusterDocument) -> bool {
 ///
 /// No node would catch a mistake in such a change. Even nodes with the full build do not reject
 /// errors in a file that they receive from a peer.
-pub(super) fn refuse_unread_changes(
-    before: &str,
-    text: &str,
+pub fn refuse_unread_changes(
+    before: &YamlText,
+    text: &YamlText,
     file: &str,
 ) -> Result<(), ConfigError> {
-    // There is nothing to refuse in two cases:
-    // - This binary is the full build of quorate, which can validate every section.
-    // - There is no previous file (`before` is empty). `text` is then only being checked, or is the
-    //   first file of a new cluster.
-    if is_full() || before.is_empty() {
+    if is_full() {
         return Ok(());
     }
 
-    let old = yaml::read(before, file)?;
-    // Restore the masked secrets first, so that masks do not count as changes.
-    let new = yaml::read(&masks::restored(text, before), file)?;
     for key in UNREAD_KEYS {
-        let path = [Step::Key(key.name.into())];
-        if old.at(&path) != new.at(&path) {
+        if before.tree().get(key.name) != text.tree().get(key.name) {
             let message = format!("setting or changing `{}` {NEEDS_FULL_BUILD}", key.name);
-            return Err(located(&message, text, file, &path).hint(
+            return Err(text.problem_at(&[Step::Key(key.name.into())], file, &message).hint(
                 "make this change on a node that has the full build; a small node can then join \
                  that cluster, or stay in it",
             ));

@@ -157,6 +157,8 @@ pub struct Mapping {
     /// The key whose value may be written in place of the whole mapping. For example, `process:
     /// haproxy` is short for `process: {name: haproxy}`.
     pub shorthand: Option<&'static str>,
+    /// Whether any key of this mapping, at any depth, can hold a secret.
+    pub(super) has_secrets: bool,
 }
 
 /// A kind of check or contact, such as `http`.
@@ -170,7 +172,14 @@ pub struct Kind {
 
 impl Mapping {
     pub const fn new(place: &'static str, groups: &'static [&'static [Key]]) -> Self {
-        Self { place, about: "", groups, kinds: &[], shorthand: None }
+        Self {
+            place,
+            about: "",
+            groups,
+            kinds: &[],
+            shorthand: None,
+            has_secrets: any_has_secrets(groups),
+        }
     }
 
     pub const fn about(self, about: &'static str) -> Self {
@@ -178,7 +187,13 @@ impl Mapping {
     }
 
     pub const fn with_kinds(self, kinds: &'static [Kind]) -> Self {
-        Self { kinds, ..self }
+        let mut has_secrets = self.has_secrets;
+        let mut rest = kinds;
+        while let [kind, others @ ..] = rest {
+            has_secrets |= kind.key.has_secrets() || any_has_secrets(kind.options);
+            rest = others;
+        }
+        Self { kinds, has_secrets, ..self }
     }
 
     /// Allows a short form of the mapping, which is just the value of `key`. For example, `process:
@@ -217,11 +232,20 @@ impl Mapping {
     pub fn has(&self, name: &str) -> bool {
         self.get(name).is_some()
     }
+}
 
-    /// Returns whether any key of this mapping, at any depth, can hold a secret.
-    pub(super) fn has_secrets(&self) -> bool {
-        self.declarations().any(Key::has_secrets)
+const fn any_has_secrets(mut groups: &[&[Key]]) -> bool {
+    while let [group, other_groups @ ..] = groups {
+        let mut keys = *group;
+        while let [key, other_keys @ ..] = keys {
+            if key.has_secrets() {
+                return true;
+            }
+            keys = other_keys;
+        }
+        groups = other_groups;
     }
+    false
 }
 
 /// The declaration of a key: its name, description, type and default.
@@ -317,9 +341,9 @@ impl Key {
     }
 
     /// Returns whether this key, or any key nested in it, can hold a secret.
-    pub(super) fn has_secrets(&self) -> bool {
+    pub(super) const fn has_secrets(&self) -> bool {
         !matches!(self.secrecy, Secrecy::Shown | Secrecy::Plain)
-            || self.mapping.is_some_and(Mapping::has_secrets)
+            || matches!(self.mapping, Some(Mapping { has_secrets: true, .. }))
     }
 }
 

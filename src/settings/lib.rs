@@ -11,6 +11,9 @@
 //!                   +--------------------- ConfigError -----+--> file:line:column: message, hint
 //!                                      (spans, suggest)
 //! ```
+//!
+//! Every edit of cluster.yaml first becomes an [`edited::EditedDocument`], which [`mod@review`] then
+//! judges.
 
 pub mod address;
 pub mod resolve;
@@ -48,6 +51,8 @@ pub mod web;
 pub mod paths;
 mod overrides;
 pub mod yaml_edit;
+pub mod edited;
+pub mod review;
 pub mod percent;
 pub mod percent_encoding;
 pub mod probe;
@@ -66,6 +71,7 @@ pub mod time;
 pub mod timing;
 pub mod names;
 pub mod yaml;
+mod yaml_text;
 pub mod zones;
 
 pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
@@ -75,6 +81,7 @@ pub use error::ConfigError;
 pub use kind::{FileKind, kind_of};
 pub use reader::Requirement;
 pub use yaml::syntax_hint;
+pub use yaml_text::YamlText;
 
 #[cfg(test)]
 extern crate self as quorate_settings;

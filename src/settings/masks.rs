@@ -11,7 +11,8 @@
 //! The declaration of a key determines which parts of its value are secret (N16). The same rules
 //! apply to masks, to the redaction of responses, and to the parser's error messages.
 //!
-//! This file masks and restores whole files. The child modules decide what is secret:
+//! This file masks whole files, and the module `restoration` puts their secrets back. The other
+//! child modules decide what is secret:
 //!
 //! | module | finds the secrets in |
 //! |---|---|
@@ -19,25 +20,29 @@
 //! | `arguments` | the arguments of a command |
 //! | `urls` | a URL |
 
+mod restoration;
 mod finder;
 mod arguments;
 mod urls;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use self::arguments::{in_argument, is_setting};
 use self::finder::{previous_items, texts_of};
+use super::YamlText;
 use super::cluster::{self, hash};
 use super::command::quoted;
-use super::error::{ConfigError, Location};
 use super::keys::Secrecy;
-use super::spans::{Spans, Step};
-use super::yaml::{self, YamlNode};
+use super::spans::Step;
+use super::yaml::YamlNode;
 
 pub(crate) use arguments::without_named_secrets;
 pub use arguments::{in_words, without_arguments};
 pub(super) use finder::{SecretFinder, in_value, is_in_secret_section, secrecy_at};
 pub use finder::{in_secret_file, is_public_header, is_sensitive};
+pub(super) use restoration::refuse_masks;
+pub use restoration::{restored, restored_service};
 pub use urls::{keys_in_path, misread_login_end, without_keys};
 
 const PREFIX: &str = "REDACTED-";
@@ -49,37 +54,61 @@ const UNREADABLE: &str =
 /// Returns the cluster.yaml `body` with each secret replaced by its mask. The rest of the text is
 /// unchanged.
 pub fn masked(body: &str) -> String {
-    masked_beside(body, "", "")
+    if !mentions_secret_section(body) {
+        return body.to_owned();
+    }
+    YamlText::read(body, "").map_or(UNREADABLE.to_owned(), |text| text.masked_beside(&text, ""))
 }
 
-/// Replaces each secret in the cluster.yaml `body` with a placeholder (a mask), for a diff against
-/// the version `other`.
-///
-/// A mask stays the same when its secret changes, which would hide the change from the diff. So if
-/// a secret has a different value in `other`, `mark` is appended to its mask.
-pub fn masked_beside(body: &str, other: &str, mark: &str) -> String {
-    masked_by(scalars, body, other, mark)
+/// The secrets of a cluster.yaml.
+impl YamlText {
+    /// Returns this file with each secret replaced by its mask, or `None` if the secrets cannot be
+    /// located in its text.
+    pub fn masked(&self) -> Option<Self> {
+        let values = self.secrets().masked_values(self.secrets(), "");
+        if values.is_empty() {
+            return Some(self.clone());
+        }
+        Some(Self::of(&rewritten(self, &values, &quoted_value)?, with_values(self.tree(), &values)))
+    }
+
+    /// Returns the masked text, for a diff against the version `other`.
+    ///
+    /// A mask stays the same when its secret changes, which would hide the change from the diff. So
+    /// if a secret has a different value in `other`, `mark` is appended to its mask.
+    pub fn masked_beside(&self, other: &Self, mark: &str) -> String {
+        masked_text(self, &self.secrets().masked_values(other.secrets(), mark))
+    }
+
+    /// Returns whether this file has masks in place of secrets.
+    pub fn has_masks(&self) -> bool {
+        self.secrets().first_masked().is_some()
+    }
+
+    /// Returns whether the user has left all secrets unchanged. `known` is the stored file, and
+    /// `self` is the user's edited copy, in which masks stand for the secrets.
+    ///
+    /// The copy is compared with the masked form of `known`, never with the real secrets. So a user
+    /// cannot use the result to test a guessed secret.
+    pub fn keeps_masks_of(&self, known: &Self) -> bool {
+        known.masked().is_some_and(|masked| self.secrets().values().eq(masked.secrets().values()))
+    }
+
+    /// Returns whether a file with this text must be kept private.
+    pub fn has_secrets(&self) -> bool {
+        !self.secrets().scalars.is_empty()
+    }
+
+    /// Returns all secrets, for redaction.
+    pub fn secret_texts(&self) -> Vec<String> {
+        self.secrets().texts()
+    }
 }
 
-/// A function that finds, in the text of a file, the values that contain secrets or masks. There is
-/// one for cluster.yaml and one for service files. It returns `None` if the text cannot be parsed.
-type ScalarSearch = fn(&str) -> Option<Vec<Scalar>>;
-
-/// Replaces the secrets in `body` by masks, as described for `masked_beside`. `scalars` is the
-/// search function for this kind of file: cluster.yaml or a service file.
-fn masked_by(scalars: ScalarSearch, body: &str, other: &str, mark: &str) -> String {
-    let Some(mut own) = scalars(body) else { return UNREADABLE.to_owned() };
-    own.retain_mut(|scalar| {
-        scalar.secrets.retain(|part| !part.is_setting);
-        !scalar.secrets.is_empty() || find_mask(&scalar.value).is_some()
-    });
-    let others = scalars(other).unwrap_or_default();
-
-    let marked_mask = |secret: &str, mask: &str| {
-        let differs = secret_of(&others, mask).is_some_and(|other| other != secret);
-        [mask, if differs { mark } else { "" }].concat()
-    };
-    rewritten(body, &own, &|scalar| Some(quoted(&scalar.replace_secrets(&marked_mask))))
+/// Returns `tree`, a parsed cluster.yaml, with each secret replaced by its mask.
+pub(super) fn masked_tree(tree: &YamlNode) -> YamlNode {
+    let secrets = FoundSecrets::of_cluster(tree);
+    with_values(tree, &secrets.masked_values(&secrets, ""))
 }
 
 /// Returns the service file `text` with each secret replaced by its mask. The file must be in its
@@ -88,144 +117,34 @@ pub fn masked_service(text: &str) -> String {
     masked_service_beside(text, "", "")
 }
 
-/// Masks a service file for a comparison with `other`, as [`masked_beside`] does for cluster.yaml.
+/// Masks a service file for a comparison with `other`, as [`YamlText::masked_beside`] does for
+/// cluster.yaml.
 pub fn masked_service_beside(text: &str, other: &str, mark: &str) -> String {
-    masked_by(service_scalars, text, other, mark)
+    let Some((text, own)) = read_service(text) else { return UNREADABLE.to_owned() };
+    let (_, others) = read_service(other).unzip();
+    masked_text(&text, &own.masked_values(&others.unwrap_or_default(), mark))
 }
 
-/// Replaces the masks in the service file `text` by the secrets from the stored file `known`.
-/// Returns `None` if a mask has no secret in `known`.
-pub fn restored_service(text: &str, known: &str) -> Option<String> {
-    let text = restored_by(service_scalars, text, known);
-    if find_mask(&text).is_none() {
-        return Some(text);
-    }
-
-    // Fail only if a mask remains in a value. A mask elsewhere, such as in a comment, is harmless.
-    let has_masked_value = service_scalars(&text)?.iter().any(|it| find_mask(&it.value).is_some());
-    if has_masked_value { None } else { Some(text) }
-}
-
-/// Replaces the masks (`REDACTED-…` placeholders) in the cluster.yaml `text` by the secrets from
-/// the stored file `known`. A mask that stands for no stored secret is left in place, and
-/// `refuse_masks` reports it later.
-///
-/// If a user has edited `text`, the edit could send a secret to a new host. The caller must check
-/// for that with [`refuse_moved_masks`](super::destination::refuse_moved_masks).
-pub fn restored(text: &str, known: &str) -> String {
-    restored_by(scalars, text, known)
-}
-
-/// Replaces the masks in `text` by the secrets from the stored file `known`. `scalars` is the
-/// search function for this kind of file: cluster.yaml or a service file.
-fn restored_by(scalars: ScalarSearch, text: &str, known: &str) -> String {
-    if find_mask(text).is_none() {
-        return text.to_owned();
-    }
-    let Some(own) = scalars(text) else { return text.to_owned() };
-    let originals = scalars(known).unwrap_or_default();
-
-    // Build a first result, in which every restored value is in double quotes. That is always valid
-    // YAML.
-    let requoted =
-        rewritten(text, &own, &|scalar| Some(quoted(&scalar.restored_value(&originals)?)));
-
-    // Build a second version of the text, in which each unedited value is copied from the stored
-    // file with its original quotes. If the user has edited nothing, this version equals the stored
-    // file.
-    let as_stored = rewritten(text, &own, &|scalar| {
-        let value = scalar.restored_value(&originals)?;
-        Some(match scalar.find_original(&value, &originals) {
-            Some(original) => known[original.span.clone()].to_owned(),
-            None => quoted(&value),
-        })
-    });
-
-    // Prefer `as_stored`, but only if it means the same as `requoted`, which is known to be
-    // correct.
-    if yaml::read(&as_stored, "") == yaml::read(&requoted, "") { as_stored } else { requoted }
-}
-
-/// Returns `part`, a piece of a YAML value, with its mask (`REDACTED-…`) replaced by the real
-/// secret. Returns `part` unchanged if the secret is not found in `originals`, the values of the
-/// stored file.
-///
-/// If the mask written in `part` is unknown, `own_mask` is looked up instead. That is the mask
-/// which a secret at the position of `part` would have.
-fn unmasked(part: &str, own_mask: &str, originals: &[Scalar]) -> String {
-    let Some(mask) = find_mask(part) else { return part.to_owned() };
-
-    // If no stored secret has this mask, use the secret that is stored at the same position in the
-    // file.
-    //
-    // This lets a user apply the same text twice even if the text renames an entry. A mask is
-    // derived from the entry's name, so after the first apply, the stored file has different masks
-    // than the user's text.
-    let mut secret = secret_of(originals, mask);
-    if secret.is_none() && mask == part {
-        secret = secret_of(originals, own_mask);
-    }
-
-    match secret {
-        Some(secret) => part.replace(mask, secret),
-        None => part.to_owned(),
-    }
-}
-
-/// Fails if a value in `text` still contains a mask, the `REDACTED-…` placeholder that is shown
-/// instead of a secret. Otherwise the placeholder would be stored, and used as if it were the
-/// secret.
-pub(super) fn refuse_masks(text: &str, file: &str) -> Result<(), ConfigError> {
-    let Some(first) = find_mask(text) else { return Ok(()) };
-
-    // Reject a mask (`REDACTED-…`) only in a value, because it does no harm in a comment. If the
-    // text cannot be parsed, the values cannot be located, so reject a mask anywhere.
-    let offset = match scalars(text) {
-        Some(all) => all.iter().find(|it| find_mask(&it.value).is_some()).map(|it| it.span.start),
-        None => text.find(first),
-    };
-    let Some(offset) = offset else { return Ok(()) };
-
-    Err(ConfigError::new(
-        file,
-        "this value has the mask of a secret that is not in the committed cluster.yaml",
-    )
-    .at(Location::of(text, offset))
-    .hint("write the secret itself; cluster.yaml in a member's state directory has no masks"))
-}
-
-/// Returns whether the valid cluster.yaml `body` has masks in place of secrets.
-pub fn has_masks(body: &str) -> bool {
-    refuse_masks(body, "").is_err()
-}
-
-/// Returns whether the user has left all secrets unchanged. `known` is the stored file, and `text`
-/// is the user's edited copy, in which masks stand for the secrets.
-///
-/// `text` is compared with the masked form of `known`, never with the real secrets. So a user
-/// cannot use the result to test a guessed secret.
-pub fn keeps_masks(text: &str, known: &str) -> bool {
-    let values = |text: &str| -> Option<Vec<String>> {
-        Some(scalars(text)?.into_iter().map(|it| it.value).collect())
-    };
-    values(text) == values(&masked(known))
-}
-
-/// Returns whether `body` may contain secrets, so that a file with this text must be kept private.
+/// Returns whether `body`, which need not be valid, may contain secrets.
 pub fn has_secrets(body: &str) -> bool {
-    scalars(body).is_none_or(|all| !all.is_empty())
-}
-
-/// Returns all secrets in the cluster.yaml `body`, for redaction. Returns `None` if the text cannot
-/// be parsed.
-pub fn in_document(body: &str) -> Option<Vec<String>> {
-    Some(scalars(body)?.iter().flat_map(Scalar::secret_texts).collect())
+    mentions_secret_section(body)
+        && YamlText::read(body, "").ok().is_none_or(|text| text.has_secrets())
 }
 
 /// Returns all secrets in the service file `text`, for redaction. Returns `None` if the text cannot
 /// be parsed.
 pub fn in_service(text: &str) -> Option<Vec<String>> {
-    Some(service_scalars(text)?.iter().flat_map(Scalar::secret_texts).collect())
+    read_service(text).map(|(_, secrets)| secrets.texts())
+}
+
+fn read_service(text: &str) -> Option<(YamlText, FoundSecrets)> {
+    let text = YamlText::read(text, "").ok()?;
+    let secrets = FoundSecrets::of_service(text.tree());
+    Some((text, secrets))
+}
+
+fn mentions_secret_section(body: &str) -> bool {
+    cluster::file().top.declarations().any(|key| key.has_secrets() && body.contains(key.name))
 }
 
 fn find_mask(text: &str) -> Option<&str> {
@@ -239,33 +158,156 @@ pub(super) fn masks_in(text: &str) -> impl Iterator<Item = &str> {
     masks.filter(|mask| mask[PREFIX.len()..].bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// Returns the secret that `mask` stands for in `scalars`.
-fn secret_of<'a>(scalars: &'a [Scalar], mask: &str) -> Option<&'a str> {
-    scalars.iter().find_map(|scalar| {
-        let part = scalar.secrets.iter().find(|it| it.mask == mask)?;
-        Some(&scalar.value[part.range.clone()])
-    })
+/// A value of a file, and the text that replaces it.
+type NewValue<'a> = (&'a Scalar, String);
+
+fn masked_text(text: &YamlText, values: &[NewValue<'_>]) -> String {
+    rewritten(text, values, &quoted_value).unwrap_or_else(|| UNREADABLE.to_owned())
 }
 
-/// Returns `text` with each of `scalars` replaced by the YAML that `new` returns for it. A scalar
-/// for which `new` returns `None` is left unchanged.
-fn rewritten(text: &str, scalars: &[Scalar], new: &dyn Fn(&Scalar) -> Option<String>) -> String {
-    let mut result = String::with_capacity(text.len());
-    let mut copied_until = 0;
-    for scalar in scalars {
-        if let Some(yaml) = new(scalar) {
-            result += &text[copied_until..scalar.span.start];
-            result += &yaml;
-            copied_until = scalar.span.end;
-        }
+fn quoted_value((_, value): &NewValue<'_>) -> String {
+    quoted(value)
+}
+
+/// Returns `text` with each of `values` written as `to_yaml` formats it. Returns `None` if the
+/// values cannot be located.
+fn rewritten(
+    text: &YamlText,
+    values: &[NewValue<'_>],
+    to_yaml: &dyn Fn(&NewValue<'_>) -> String,
+) -> Option<String> {
+    if values.is_empty() {
+        return Some(text.text().to_string());
     }
-    result + &text[copied_until..]
+
+    let spans = text.spans()?;
+    let mut result = String::with_capacity(spans.text.len());
+    let mut copied_until = 0;
+    for value @ (scalar, _) in values {
+        let span = spans.value(&scalar.path)?;
+        result += &spans.text[copied_until..span.start];
+        result += &to_yaml(value);
+        copied_until = span.end;
+    }
+    Some(result + &spans.text[copied_until..])
+}
+
+/// Returns a copy of `tree` that has the new `values`.
+fn with_values(tree: &YamlNode, values: &[NewValue<'_>]) -> YamlNode {
+    let mut tree = tree.clone();
+    for (scalar, value) in values {
+        let node = tree.at_mut(&scalar.path).expect("the scalar was found in this tree");
+        *node = YamlNode::Text(value.clone());
+    }
+    tree
+}
+
+/// The values of one file that contain secrets or masks.
+#[derive(Default)]
+pub(crate) struct FoundSecrets {
+    /// The values, in the order of the file.
+    scalars: Vec<Scalar>,
+    /// For each mask, the index of the value whose secret it stands for.
+    owners: BTreeMap<String, usize>,
+}
+
+impl FoundSecrets {
+    pub(crate) fn of_cluster(tree: &YamlNode) -> Self {
+        let finder = SecretFinder { top: cluster::file().top, tree };
+        let mut found = Self::default();
+        let YamlNode::Table(sections) = tree else { return found };
+
+        for (name, section) in sections {
+            let mut path = vec![Step::Key(name.clone())];
+            if is_in_secret_section(finder.top, &path) {
+                section.visit_texts(&mut path, &mut |path, value| {
+                    found.add(tree, path, value, finder.secrets_in(path, value));
+                });
+            }
+        }
+        found
+    }
+
+    fn of_service(tree: &YamlNode) -> Self {
+        let top = super::service::file().top;
+        let mut found = Self::default();
+        tree.visit_texts(&mut Vec::new(), &mut |path, value| {
+            let ranges = if is_in_secret_section(top, path) {
+                SecretFinder { top, tree }.secrets_in(path, value)
+            } else if let [.., Step::Key(parent), Step::Key(variable)] = path
+                && parent == "env"
+                && is_sensitive(variable)
+            {
+                in_value(Secrecy::Whole, value)
+            } else {
+                // In a service file, only the keys of health probes are declared as secret, and
+                // this value is not in a probe. It may still be a program's argument, so search it
+                // for credentials such as `--password=…`.
+                in_argument(&previous_items(tree, path), value)
+            };
+            found.add(tree, path, value, ranges);
+        });
+        found
+    }
+
+    /// Records the `value` at `path`, if it has secret `ranges` or looks as if it had a mask.
+    fn add(&mut self, tree: &YamlNode, path: &[Step], value: &str, ranges: Vec<Range<usize>>) {
+        if ranges.is_empty() && !value.contains(PREFIX) {
+            return;
+        }
+
+        let secrets = with_masks(ranges, value, tree, path);
+        for part in &secrets {
+            self.owners.entry(part.mask.clone()).or_insert(self.scalars.len());
+        }
+        self.scalars.push(Scalar { path: path.to_vec(), value: value.to_owned(), secrets });
+    }
+
+    /// Returns the value that has the secret for which `mask` stands.
+    fn owner_of(&self, mask: &str) -> Option<&Scalar> {
+        self.owners.get(mask).map(|index| &self.scalars[*index])
+    }
+
+    fn secret_of(&self, mask: &str) -> Option<&str> {
+        let owner = self.owner_of(mask)?;
+        let part = owner.secrets.iter().find(|part| part.mask == mask)?;
+        Some(&owner.value[part.range.clone()])
+    }
+
+    /// Returns the first value that contains a mask.
+    fn first_masked(&self) -> Option<&Scalar> {
+        self.scalars.iter().find(|scalar| find_mask(&scalar.value).is_some())
+    }
+
+    fn values(&self) -> impl Iterator<Item = &str> {
+        self.scalars.iter().map(|scalar| scalar.value.as_str())
+    }
+
+    fn texts(&self) -> Vec<String> {
+        self.scalars.iter().flat_map(Scalar::secret_texts).collect()
+    }
+
+    /// Returns the masked form of each value that has a secret or a mask. `mark` is appended to a
+    /// mask that stands for a different secret in `other`.
+    fn masked_values(&self, other: &Self, mark: &str) -> Vec<NewValue<'_>> {
+        let marked_mask = |secret: &str, part: &SecretPart| {
+            if part.is_setting {
+                return secret.to_owned();
+            }
+            let differs = other.secret_of(&part.mask).is_some_and(|other| other != secret);
+            [part.mask.as_str(), if differs { mark } else { "" }].concat()
+        };
+        let is_masked = |scalar: &&Scalar| {
+            scalar.secrets.iter().any(|part| !part.is_setting) || find_mask(&scalar.value).is_some()
+        };
+        let masked = self.scalars.iter().filter(is_masked);
+        masked.map(|scalar| (scalar, scalar.replace_secrets(&marked_mask))).collect()
+    }
 }
 
 /// A text value in a YAML file that contains secrets or masks.
 struct Scalar {
-    /// The byte range of the value in the file, including its quotes.
-    span: Range<usize>,
+    path: Vec<Step>,
     value: String,
     /// The secrets in `value`, in ascending order.
     secrets: Vec<SecretPart>,
@@ -283,13 +325,14 @@ struct SecretPart {
 }
 
 impl Scalar {
-    /// Returns the value with its secrets replaced. `replace` gets each secret and that secret's
-    /// mask, and returns the replacement.
-    fn replace_secrets(&self, replace: &dyn Fn(&str, &str) -> String) -> String {
+    /// Returns the value with its secrets replaced. `replace` gets each secret and its description,
+    /// and returns the replacement.
+    fn replace_secrets(&self, replace: &dyn Fn(&str, &SecretPart) -> String) -> String {
         let mut value = self.value.clone();
         // Work backwards, so that a replacement does not shift the remaining ranges.
-        for SecretPart { range, mask, .. } in self.secrets.iter().rev() {
-            value.replace_range(range.clone(), &replace(&self.value[range.clone()], mask));
+        for part in self.secrets.iter().rev() {
+            let range = part.range.clone();
+            value.replace_range(range.clone(), &replace(&self.value[range], part));
         }
         value
     }
@@ -298,104 +341,6 @@ impl Scalar {
         let secrets = self.secrets.iter().filter(|it| !it.is_setting);
         texts_of(&self.value, secrets.map(|it| it.range.clone()).collect())
     }
-
-    /// Returns the mask that stands for the first secret in this value.
-    fn first_mask(&self) -> Option<&str> {
-        self.secrets.first().map(|it| it.mask.as_str())
-    }
-
-    /// Returns the value with its masks replaced by the secrets in `originals`. Returns `None` if
-    /// that changes nothing.
-    fn restored_value(&self, originals: &[Self]) -> Option<String> {
-        let value = self.replace_secrets(&|part, own_mask| unmasked(part, own_mask, originals));
-        if value == self.value { None } else { Some(value) }
-    }
-
-    /// Returns the value in the stored file that this scalar is a masked copy of. Returns `None` if
-    /// the user has edited the copy.
-    ///
-    /// `originals` holds the values of the stored file. `value` is the text of this scalar with the
-    /// real secrets put back.
-    fn find_original<'a>(&self, value: &str, originals: &'a [Self]) -> Option<&'a Self> {
-        // Look for a stored value with the same mask. A mask is a hash of the secret's position in
-        // the file, and `first_mask` returns the mask for the position at which a scalar was found.
-        //
-        // The position includes the names of list entries. The small build masks those names too,
-        // which changes the computed mask. So also try the mask that is written in this scalar's
-        // text.
-        originals.iter().find(|original| {
-            let mask = original.first_mask();
-            let is_counterpart = mask == self.first_mask() || mask == find_mask(&self.value);
-            is_counterpart && original.value == value
-        })
-    }
-}
-
-/// Finds the values with secrets or masks in the cluster.yaml `text`. Returns `None` if `text` may
-/// contain secrets but cannot be parsed.
-fn scalars(text: &str) -> Option<Vec<Scalar>> {
-    let mut found = Vec::new();
-    let top = cluster::file().top;
-
-    // Skip the parsing if the text mentions no section that can hold secrets.
-    let sections = || top.keys().into_iter().filter(|key| key.has_secrets());
-    if !sections().any(|section| text.contains(section.name)) {
-        return Some(found);
-    }
-
-    let tree = yaml::read(text, "").ok()?;
-    // The substring search above may have matched a section's name in a comment or a value. So
-    // check the parsed tree, and return early if it has no section that can hold secrets.
-    if sections().all(|section| tree.at(&[Step::Key(section.name.into())]).is_none()) {
-        return Some(found);
-    }
-
-    Spans::scan(text, &tree)?.visit_texts(&mut |path, value, span| {
-        if !is_in_secret_section(top, path) {
-            return;
-        }
-
-        let ranges = SecretFinder { top, tree: &tree }.secrets_in(path, value);
-        let secrets = with_masks(ranges, value, &tree, path);
-        if !secrets.is_empty() || find_mask(value).is_some() {
-            found.push(Scalar { span, value: value.to_owned(), secrets });
-        }
-    });
-    Some(found)
-}
-
-/// Finds the values with secrets or masks in the service file `text`. Returns `None` if `text`
-/// cannot be parsed.
-fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
-    let top = super::service::file().top;
-    let mut found = Vec::new();
-    if text.is_empty() {
-        return Some(found);
-    }
-
-    let tree = yaml::read(text, "").ok()?;
-    Spans::scan(text, &tree)?.visit_texts(&mut |path, value, span| {
-        let ranges = if is_in_secret_section(top, path) {
-            let finder = SecretFinder { top, tree: &tree };
-            finder.secrets_in(path, value)
-        } else if let [.., Step::Key(parent), Step::Key(variable)] = path
-            && parent == "env"
-            && is_sensitive(variable)
-        {
-            in_value(Secrecy::Whole, value)
-        } else {
-            // In a service file, only the keys of health probes are declared as secret, and this
-            // value is not in a probe. It may still be a program's argument, so search it for
-            // credentials such as `--password=…`.
-            in_argument(&previous_items(&tree, path), value)
-        };
-
-        let secrets = with_masks(ranges, value, &tree, path);
-        if !secrets.is_empty() || find_mask(value).is_some() {
-            found.push(Scalar { span, value: value.to_owned(), secrets });
-        }
-    });
-    Some(found)
 }
 
 /// Pairs each secret range of the `value` at `path` with its mask.
@@ -426,7 +371,7 @@ fn with_masks(
 fn place(tree: &YamlNode, path: &[Step]) -> String {
     let mut place = String::new();
     for (depth, step) in path.iter().enumerate() {
-        let name = tree.at(&path[..=depth]).and_then(|it| it.at(&[Step::Key("name".into())]));
+        let name = tree.at(&path[..=depth]).and_then(|it| it.get("name"));
         match (step, name) {
             (Step::Key(key) | Step::Name(key), _) => place += key,
             (Step::Item(_), Some(YamlNode::Text(name))) => place += name,

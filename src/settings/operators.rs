@@ -9,13 +9,13 @@
 
 use quorate_protocol::types::{Hash, NodeId, Pin};
 
-use super::cluster::{ClusterDocument, FINGERPRINT, NAME, hash};
+use super::cluster::{FINGERPRINT, NAME, hash};
 use super::error::ConfigError;
 use super::keys::{Mapping, Release, Secrecy, Type, choice, entries, keys, text};
 use super::password::PasswordHash;
 use super::pending_members::{SECRET_HASH, UNTIL};
 use super::reader::Field;
-use super::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use super::yaml_edit::{YamlEdit, YamlValue};
 
 /// The maximum number of operators in cluster.yaml.
 const OPERATORS_MAX: usize = 64;
@@ -143,18 +143,10 @@ impl Operator {
     }
 }
 
-/// Parses the operators in a cluster.yaml that the cluster has committed.
-pub fn parse_operators(text: &str) -> Result<Vec<Operator>, ConfigError> {
-    ClusterDocument::committed(text).map(|document| document.operators)
-}
-
-/// Returns `text` with each operator's password and one-time link copied from `present`, the
-/// current cluster.yaml. This ensures that applying an older copy of cluster.yaml neither brings
-/// back an old password nor removes a new one.
-pub fn with_logins_of(text: &str, present: &str) -> Result<String, YamlEditError> {
-    let current = parse_operators(present).map_err(YamlEditError::Wrong)?;
-    let proposed = parse_operators(text).map_err(YamlEditError::Wrong)?;
-
+/// Returns the edits that copy each operator's password and one-time link from `current`, the
+/// committed operators, to the `proposed` ones. This ensures that applying an older copy of
+/// cluster.yaml neither brings back an old password nor removes a new one.
+pub fn edits_to_keep_logins(proposed: &[Operator], current: &[Operator]) -> Vec<YamlEdit> {
     let mut edits = Vec::new();
     for operator in proposed {
         // An operator who is not in the current file ends up with neither a password nor a link.
@@ -164,8 +156,7 @@ pub fn with_logins_of(text: &str, present: &str) -> Result<String, YamlEditError
             edits.extend(wanted.login_edits());
         }
     }
-
-    if edits.is_empty() { Ok(text.to_owned()) } else { yaml_edit::write(text, &edits) }
+    edits
 }
 
 /// Parses the list of operators. Names and keys must be unique.

@@ -16,7 +16,7 @@ use humantime::format_rfc3339_seconds;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::{Hash, NodeId};
 
-use super::cluster::{ClusterDocument, NAME, PEER_ADDRESS, ROLE};
+use super::cluster::{NAME, PEER_ADDRESS, ROLE};
 use super::error::ConfigError;
 use super::keys::{Mapping, Type, choice, entries, keys, text};
 use super::reader::Field;
@@ -172,11 +172,6 @@ impl PendingMembers {
         }
         edits
     }
-}
-
-/// Parses the pending members in a cluster.yaml that the cluster has committed.
-pub fn parse_pending_members(text: &str) -> Result<PendingMembers, ConfigError> {
-    ClusterDocument::committed(text).map(|document| document.pending)
 }
 
 /// Parses the list `invites`. Fails if it is too long, or if two entries have the same id.

@@ -28,10 +28,10 @@ use std::cell::{Cell, RefCell};
 use super::error::ConfigError;
 use super::keys::{Mapping, Release, Secrecy};
 use super::spans::{Spans, Step};
-use super::yaml::{self, YamlNode};
+use super::yaml::YamlNode;
 use super::yaml_edit::{self, YamlValue};
 use super::zones::NamedZones;
-use super::{extension, masks, spelling};
+use super::{YamlText, extension, masks, spelling};
 
 pub use table::Table;
 
@@ -57,18 +57,10 @@ pub(super) struct Respelling {
 impl Respelling {
     /// Returns the error that asks the user to correct the spelling by hand. It is used if the
     /// value cannot be replaced automatically.
-    pub(super) fn problem(&self, text: &str, file: &str) -> ConfigError {
+    pub(super) fn problem(&self, text: &YamlText, file: &str) -> ConfigError {
         let message = "earlier releases do not accept this spelling of the value";
-        located(message, text, file, &self.path).hint(format!("write `{}`", self.value.to_yaml()))
+        text.problem_at(&self.path, file, message).hint(format!("write `{}`", self.value.to_yaml()))
     }
-}
-
-/// Creates an error with the line and column of the value at `path`. It parses `text` again, so it
-/// suits checks that run after parsing.
-pub(super) fn located(message: &str, text: &str, file: &str, path: &[Step]) -> ConfigError {
-    let locate = |tree| Spans::scan(text, &tree)?.location(&spelling::typed_path(&tree, path));
-    let location = yaml::read(text, file).ok().and_then(locate);
-    ConfigError::new(file, message).at(location)
 }
 
 /// Identifies the key or value in a file that needs the most recent release of quorate. Earlier
@@ -85,12 +77,12 @@ pub struct Requirement {
 /// A parsed configuration file, together with the facts that are collected while its values are
 /// read.
 pub(super) struct Source<'a> {
-    text: &'a str,
+    /// The file as the user typed it.
+    typed: YamlText,
     /// The name of the file in error messages.
     file: &'a str,
-    tree: YamlNode,
-    /// The tree as the user typed it. It is set only if `respelled` has changed `tree`.
-    typed: Option<YamlNode>,
+    /// The tree in canonical spelling. It is set only if that differs from the typed tree.
+    usual: Option<YamlNode>,
     strictness: Strictness,
     /// The declaration of the top-level mapping, which is used to find out which values are secret.
     /// The method `table` sets this field.
@@ -108,30 +100,30 @@ pub(super) struct Source<'a> {
 impl<'a> Source<'a> {
     /// Parses `text` as YAML.
     pub(super) fn read(
-        text: &'a str,
+        text: &str,
         file: &'a str,
         strictness: Strictness,
     ) -> Result<Self, ConfigError> {
-        let tree = yaml::read(text, file)?;
+        Ok(Self::of(YamlText::read(text, file)?, file, strictness))
+    }
 
-        let has_unknown = Cell::new(false);
-        let respellings = RefCell::default();
-        let top = Cell::new(const { &Mapping::new("", &[]) });
-        let requirement = RefCell::default();
-        let zones = RefCell::default();
-
-        Ok(Self {
-            text,
+    pub(super) fn of(typed: YamlText, file: &'a str, strictness: Strictness) -> Self {
+        Self {
+            typed,
             file,
-            tree,
-            typed: None,
+            usual: None,
             strictness,
-            top,
-            has_unknown,
-            respellings,
-            requirement,
-            zones,
-        })
+            top: Cell::new(const { &Mapping::new("", &[]) }),
+            has_unknown: Cell::new(false),
+            respellings: RefCell::default(),
+            requirement: RefCell::default(),
+            zones: RefCell::default(),
+        }
+    }
+
+    /// Returns the tree from which the values are read.
+    fn tree(&self) -> &YamlNode {
+        self.usual.as_ref().unwrap_or(self.typed.tree())
     }
 
     /// Normalizes the tree by calling `respell`, if the text comes from a user. Text that the
@@ -139,10 +131,10 @@ impl<'a> Source<'a> {
     /// original text.
     pub(super) fn respelled(mut self, respell: fn(&mut YamlNode)) -> Self {
         if self.strictness == Strictness::Strict {
-            let typed = self.tree.clone();
-            respell(&mut self.tree);
-            if typed != self.tree {
-                self.typed = Some(typed);
+            let mut usual = self.typed.tree().clone();
+            respell(&mut usual);
+            if usual != *self.typed.tree() {
+                self.usual = Some(usual);
             }
         }
         self
@@ -150,8 +142,8 @@ impl<'a> Source<'a> {
 
     /// Returns the file's text, rewritten with the canonical spellings that [`Self::respelled`] has
     /// put into the tree. Returns `None` if `respelled` changed nothing.
-    pub(super) fn usual_text(&self) -> Option<Result<String, ConfigError>> {
-        self.typed.as_ref().map(|_| yaml_edit::rewrite(self.text, self.file, &self.tree))
+    pub(super) fn usual_text(&self) -> Option<Result<YamlText, ConfigError>> {
+        self.usual.as_ref().map(|usual| yaml_edit::rewrite(&self.typed, self.file, usual))
     }
 
     /// Returns the newest release that the keys and values read so far require, or `None` if all
@@ -174,7 +166,7 @@ impl<'a> Source<'a> {
     /// Returns the top-level mapping, which may contain only the keys that `known` declares.
     pub(super) fn table(&self, known: &'static Mapping) -> Result<Table<'_>, ConfigError> {
         self.top.set(known);
-        if self.tree == YamlNode::Nothing {
+        if *self.tree() == YamlNode::Nothing {
             let message = "the file is empty, or contains only comments";
             return Err(ConfigError::new(self.file, message).hint(format!(
                 "it must be a mapping with these keys: {}",
@@ -182,7 +174,7 @@ impl<'a> Source<'a> {
             )));
         }
 
-        Field { source: self, tree: &self.tree, path: Vec::new() }.table(known)
+        Field { source: self, tree: self.tree(), path: Vec::new() }.table(known)
     }
 
     /// Creates an error at the position of the key or value at `path`.
@@ -199,8 +191,7 @@ impl<'a> Source<'a> {
     /// Returns the positions of all values in the original text. Also returns `path`, with its
     /// canonical key names replaced by the names that the user typed.
     fn spans(&self, path: &[Step]) -> Option<(Spans<'_>, Vec<Step>)> {
-        let typed = self.typed.as_ref().unwrap_or(&self.tree);
-        Some((Spans::scan(self.text, typed)?, spelling::typed_path(typed, path)))
+        Some((self.typed.spans()?, spelling::typed_path(self.typed.tree(), path)))
     }
 }
 
@@ -304,8 +295,8 @@ impl<'a> Field<'a> {
 
         // In a path such as `checks[2].udp`, the first two steps lead to a list entry. If that
         // entry has a `name`, include it in the result.
-        let entry = self.path.get(..2).and_then(|path| self.source.tree.at(path));
-        match entry.and_then(|entry| entry.at(&[Step::Key("name".into())])) {
+        let entry = self.path.get(..2).and_then(|path| self.source.tree().at(path));
+        match entry.and_then(|entry| entry.get("name")) {
             Some(YamlNode::Text(name)) => {
                 format!("`{}` of `{}` in `{}`", keys[1..].join("."), name.escape_debug(), keys[0])
             }
@@ -340,7 +331,7 @@ impl<'a> Field<'a> {
 
     /// Returns whether the value is a mapping that contains `key`.
     pub fn has_key(&self, key: &str) -> bool {
-        self.tree.at(&[Step::Key(key.into())]).is_some()
+        self.tree.get(key).is_some()
     }
 
     /// Returns a copy of this field that has the same path but holds the value `tree`. For example,
@@ -429,7 +420,7 @@ impl<'a> Field<'a> {
     }
 
     fn secret_finder(&self) -> masks::SecretFinder<'_> {
-        masks::SecretFinder { top: self.source.top.get(), tree: &self.source.tree }
+        masks::SecretFinder { top: self.source.top.get(), tree: self.source.tree() }
     }
 
     fn may_have_secrets(&self) -> bool {

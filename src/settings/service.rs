@@ -420,7 +420,8 @@ pub fn is_service_file(text: &str) -> bool {
 
 /// Rewrites `text` so that its keys and values have their canonical [`spelling`].
 pub fn usual_spelling(text: &str) -> Result<String, ConfigError> {
-    source(text, "")?.usual_text().unwrap_or_else(|| Ok(text.to_owned()))
+    let usual = source(text, "")?.usual_text().transpose()?;
+    Ok(usual.map_or_else(|| text.to_owned(), |usual| usual.text().to_string()))
 }
 
 /// Parses `text` as YAML, and normalizes alternative spellings of its keys and values.

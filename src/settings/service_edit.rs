@@ -38,6 +38,7 @@
 //! | one step or probe | keys of that step or probe | those keys change |
 //! | steps or probes | anything else | ambiguous |
 
+use super::YamlText;
 use super::keys::{Key, Mapping, Shape};
 use super::merge::{get, items, merge, put};
 use super::service::{ServiceAddress, file, probe_keys};
@@ -86,14 +87,18 @@ fn list_key(name: &str) -> Option<&'static Key> {
 
 /// Returns the service file `text`, edited so that it holds the values in `wanted`.
 fn write_back(text: &str, wanted: &YamlNode) -> Result<String, String> {
-    if let Some(updated) = yaml_edit::update(text, wanted) {
+    let update = |text: &str| {
+        let updated = yaml_edit::update(&YamlText::read(text, "").ok()?, wanted)?;
+        Some(updated.text().to_string())
+    };
+    if let Some(updated) = update(text) {
         return Ok(updated);
     }
 
     // `update` has refused the edit, perhaps because a comment would be lost. It is acceptable to
     // lose the comments inside an address list that is being replaced. So replace that list
     // directly in the text, and retry `update` for the remaining changes.
-    let retried = with_addresses_of(text, wanted).and_then(|text| yaml_edit::update(&text, wanted));
+    let retried = with_addresses_of(text, wanted).and_then(|text| update(&text));
     retried.ok_or_else(|| {
         "edit the service file by hand: its layout is unusual, or a comment would be lost".into()
     })

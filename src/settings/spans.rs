@@ -21,10 +21,6 @@ pub enum Step {
     Item(usize),
 }
 
-/// A callback that receives the path of a string value, the string, and its byte range including
-/// any quotes.
-type Visitor<'a> = dyn FnMut(&[Step], &str, Range<usize>) + 'a;
-
 /// A YAML text, its parsed tree, and the position of each node in the text.
 pub struct Spans<'a> {
     pub text: &'a str,
@@ -137,36 +133,6 @@ impl<'a> Spans<'a> {
         }
 
         keys
-    }
-
-    /// Calls `each` for every string value, in the order of the text.
-    pub(super) fn visit_texts(&self, each: &mut Visitor<'_>) {
-        visit(self.tree, &self.root, &mut Vec::new(), each);
-    }
-}
-
-/// Calls `each` for every string value in `tree`. `span` and `path` are the span and the path of
-/// `tree`.
-fn visit(tree: &YamlNode, span: &Span, path: &mut Vec<Step>, each: &mut Visitor<'_>) {
-    for (index, child) in span.children.iter().enumerate() {
-        let (step, value) = match tree {
-            YamlNode::Table(entries) => {
-                let (key, value) = &entries[index];
-                (Step::Key(key.clone()), value)
-            }
-            YamlNode::List(items) => (Step::Item(index), &items[index]),
-            YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Number => {
-                return;
-            }
-            YamlNode::Text(_) => return,
-        };
-        path.push(step);
-        visit(value, child, path, each);
-        path.pop();
-    }
-
-    if let YamlNode::Text(value) = tree {
-        each(path, value, span.value.clone());
     }
 }
 

@@ -89,12 +89,55 @@ impl YamlNode {
         }
     }
 
+    /// Returns the value of `key`, if this is a mapping that has it.
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        let Self::Table(entries) = self else { return None };
+        entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
+    }
+
+    /// Returns whether `other` is the same value, apart from the order of keys.
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Table(own), Self::Table(others)) => {
+                let has_equivalent = |(key, value): &(String, Self)| {
+                    other.get(key).is_some_and(|it| it.is_equivalent(value))
+                };
+                own.len() == others.len() && own.iter().all(has_equivalent)
+            }
+            (Self::List(own), Self::List(others)) => {
+                own.len() == others.len() && own.iter().zip(others).all(|(a, b)| a.is_equivalent(b))
+            }
+            _ => self == other,
+        }
+    }
+
+    /// Calls `visit` with the path and the text of every string, in the order of the file.
+    pub(crate) fn visit_texts(&self, path: &mut Vec<Step>, visit: &mut dyn FnMut(&[Step], &str)) {
+        let mut descend = |step, child: &Self| {
+            path.push(step);
+            child.visit_texts(path, visit);
+            path.pop();
+        };
+        match self {
+            Self::Text(text) => visit(path, text),
+            Self::List(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    descend(Step::Item(index), item);
+                }
+            }
+            Self::Table(entries) => {
+                for (key, value) in entries {
+                    descend(Step::Key(key.clone()), value);
+                }
+            }
+            Self::Nothing | Self::Switch(_) | Self::Whole(_) | Self::Number => {}
+        }
+    }
+
     /// Returns the value at `path`, if there is one.
     pub fn at(&self, path: &[Step]) -> Option<&Self> {
         path.iter().try_fold(self, |tree, step| match (tree, step) {
-            (Self::Table(entries), Step::Key(key)) => {
-                entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
-            }
+            (_, Step::Key(key)) => tree.get(key),
             (Self::List(items), Step::Item(index)) => items.get(*index),
             _ => None,
         })
@@ -165,7 +208,9 @@ fn refuse_size(text: &str, file: &str) -> Result<(), ConfigError> {
 
 /// Counts the characters that can start a YAML token.
 fn token_count(text: &str) -> usize {
-    text.bytes().filter(|byte| b"[{,:-?\n".contains(byte)).count()
+    text.bytes()
+        .filter(|byte| matches!(byte, b'[' | b'{' | b',' | b':' | b'-' | b'?' | b'\n'))
+        .count()
 }
 
 /// Finds the bracket at which `text` becomes too deeply nested, and returns its offset. The limit
@@ -176,12 +221,19 @@ fn token_count(text: &str) -> usize {
 /// `closes_soon`).
 pub fn excess_bracket(text: &str, product_max: usize) -> Option<usize> {
     let allowed = product_max / token_count(text).max(1);
-    let brackets = || text.match_indices(['[', '{']).map(|(at, _)| at);
+    let brackets = || offsets(text, |byte| matches!(byte, b'[' | b'{'));
 
     // Fast path: a text with at most `allowed` brackets cannot exceed the limit, so return `None`
     // without running the slower filter.
     brackets().nth(allowed)?;
     brackets().filter(|at| !closes_soon(&text.as_bytes()[*at..])).nth(allowed)
+}
+
+/// Returns the offsets of the bytes of `text` that are `wanted`. Every file is searched several
+/// times before it is parsed, and searching for characters would take as long as the parser.
+fn offsets(text: &str, wanted: impl Fn(u8) -> bool) -> impl Iterator<Item = usize> {
+    let bytes = text.as_bytes();
+    (0..bytes.len()).filter(move |at| wanted(bytes[*at]))
 }
 
 /// Returns whether the list or mapping at the start of `text` closes within `SHORT_BYTES_MAX`
@@ -241,6 +293,10 @@ fn refuse_characters(text: &str, file: &str) -> Result<(), ConfigError> {
             .hint("remove it: save the file as UTF-8 without BOM"));
     }
 
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n')) {
+        return Ok(());
+    }
+
     let is_invisible = |c: char| match c {
         '\n' | '\t' => false,
         // Line and paragraph separators, and marks that change the direction of text.
@@ -268,8 +324,14 @@ fn refuse_characters(text: &str, file: &str) -> Result<(), ConfigError> {
 /// parses the result. YAML allows `@` in comments and strings but not at the start of a token, so
 /// parsing fails only if a feature was used.
 fn refuse_special_tokens(text: &str, file: &str) -> Result<(), ConfigError> {
-    let special = ['&', '*', '!', '%', '|', '>'];
-    let masked = text.replace(special, "@");
+    let is_special = |byte| matches!(byte, b'&' | b'*' | b'!' | b'%' | b'|' | b'>');
+    // No token starts directly after a letter or a digit, so most files need no second parse.
+    let may_start_token = |at: usize| !text[..at].ends_with(|c: char| c.is_ascii_alphanumeric());
+    if !offsets(text, is_special).any(may_start_token) {
+        return Ok(());
+    }
+
+    let masked = text.replace(|c| u8::try_from(c).is_ok_and(is_special), "@");
     let Err(error) = IgnoredAny::deserialize(serde_yaml::Deserializer::from_str(&masked)) else {
         return Ok(());
     };
@@ -478,6 +540,8 @@ impl<'de> Visitor<'de> for TreeSeed<'_> {
             let value = access.next_value_seed(inner)?;
             entries.push((key, value));
         }
+        // The daemon keeps the tree of the committed cluster.yaml.
+        entries.shrink_to_fit();
         Ok(YamlNode::Table(entries))
     }
 }

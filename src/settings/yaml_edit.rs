@@ -21,10 +21,12 @@
 //! | any other | at most one `TextChange`; after a rename, the references are updated too |
 
 mod apply;
+mod batch;
 pub mod entries;
 pub mod changes;
+pub mod conflicts;
 mod references;
-mod places;
+pub(crate) mod places;
 mod rewrite;
 mod value;
 
@@ -34,20 +36,26 @@ use std::fmt;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::NodeId;
 
+use super::YamlText;
+use super::cluster::ClusterDocument;
+use super::edited::SideEffect;
 use super::error::ConfigError;
 use super::keys::{Key, Shape};
 use super::merge::merge;
 use super::names;
 use super::reader::Respelling;
-use super::spans::{Spans, Step};
+use super::spans::Step;
 use super::yaml::{self, YamlNode};
 use super::{cluster, cluster::PRIORITY_DEFAULT};
 
+pub(super) use references::drop_leftover_was;
 pub(super) use rewrite::{rewrite, update};
 pub use value::YamlValue;
 
 /// The file's name in error messages.
-const FILE: &str = "cluster.yaml";
+pub(super) const FILE: &str = "cluster.yaml";
+/// The error for a text in which a value cannot be located.
+const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
 
 /// One change to cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -118,63 +126,57 @@ impl fmt::Display for YamlEditError {
 
 impl std::error::Error for YamlEditError {}
 
-/// The edited text of cluster.yaml, and the side effects of the edits.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct EditedText {
-    pub text: String,
-    /// One sentence for each additional change, such as the removal of a reference to a removed
-    /// entry.
-    pub effects: Vec<String>,
+impl From<ConfigError> for YamlEditError {
+    fn from(problem: ConfigError) -> Self {
+        Self::Wrong(problem)
+    }
 }
 
 /// Applies all `edits` to `body` in order, and returns the new text. References to removed entries
-/// are removed too.
+/// are removed too. This is for the edits that quorate makes by itself. Those of a user go through
+/// [`crate::edited`], so that they can be reviewed.
 ///
 /// # Errors
 /// Returns a [`YamlEditError`] if an edit cannot be applied or the result is invalid.
 pub fn write(body: &str, edits: &[YamlEdit]) -> Result<String, YamlEditError> {
-    write_with_effects(body, edits).map(|edited| edited.text)
+    let before = YamlText::read(body, FILE)?;
+    let (text, _) = follow_references(&before, &apply_edits(&before, edits)?)?;
+
+    let validated = match cluster::with_usual_entries(&text, FILE) {
+        Ok((document, _)) => Ok(document),
+        // The file may have failed strict parsing even before the edit, for example because a later
+        // release wrote it. In that case, validate the edited text only leniently, and do not
+        // normalize it.
+        Err(_) if ClusterDocument::strictly(&before, FILE).is_err() => {
+            ClusterDocument::leniently(&text, FILE)
+        }
+        Err(problem) => Err(problem),
+    };
+    let document = validated.map_err(|it| places::name_if_unchanged(before.tree(), &text, it))?;
+    Ok(document.text().to_owned())
 }
 
-/// Like [`write()`], but also returns the side effects of the edits.
-pub fn write_with_effects(body: &str, edits: &[YamlEdit]) -> Result<EditedText, YamlEditError> {
-    let mut text = body.to_owned();
-    for edit in edits {
-        text = apply_edit(&text, edit)?;
-    }
-
-    let before = tree_of(body)?;
-    let EditedText { text, effects } = references::follow_removals(&before, text)?;
-
-    let to_error =
-        |problem| YamlEditError::Wrong(places::name_if_unchanged(&before, &text, problem));
-    let final_text = validate_and_normalize(body, &text).map_err(to_error)?;
-    Ok(EditedText { text: final_text, effects })
+/// Applies all `edits` to `text` in order. The result is checked only as YAML.
+pub fn apply_edits(text: &YamlText, edits: &[YamlEdit]) -> Result<YamlText, YamlEditError> {
+    batch::apply_all(text, edits).map_err(|(_, error)| error)
 }
 
-/// Checks that `edited` is a valid cluster.yaml, and returns the text to store. `original` is the
-/// text before the edits.
-fn validate_and_normalize(original: &str, edited: &str) -> Result<String, ConfigError> {
-    // The file may have failed strict parsing even before the edit, for example because a later
-    // release wrote it. In that case, validate the edited text only leniently, and do not normalize
-    // it.
-    if cluster::parse(original, FILE).is_err() {
-        cluster::parse_agreed(edited, FILE)?;
-        return Ok(edited.to_owned());
-    }
-
-    // Parse the text strictly, which validates it. The same call rewrites the checks, contacts and
-    // maintenance windows in their canonical spelling.
-    cluster::with_usual_entries(edited, FILE)
+/// Removes the references from `edited` that the edit of `before` has made invalid.
+pub(super) fn follow_references(
+    before: &YamlText,
+    edited: &YamlText,
+) -> Result<(YamlText, Vec<SideEffect>), YamlEditError> {
+    let (text, effects) = references::follow_removals(before.tree(), edited)?;
+    Ok((drop_leftover_was(before.tree(), &text)?, effects))
 }
 
 /// Applies `respellings` to `text`, and leaves the rest of the text unchanged. Returns `None` if
 /// the layout of the text does not allow that.
-pub(super) fn respell(text: &str, respellings: &[Respelling]) -> Option<String> {
-    let tree = yaml::read(text, FILE).ok()?;
-    let spans = Spans::scan(text, &tree)?;
+pub(super) fn respell(text: &YamlText, respellings: &[Respelling]) -> Option<YamlText> {
+    let spans = text.spans()?;
+    let text = spans.text;
 
-    let mut expected = tree.clone();
+    let mut expected = spans.tree.clone();
     let mut edits = BTreeMap::new();
     for Respelling { path, value } in respellings {
         let place = spans.value(path)?;
@@ -189,13 +191,13 @@ pub(super) fn respell(text: &str, respellings: &[Respelling]) -> Option<String> 
         after.replace_range(place, &new);
     }
 
-    (yaml::read(&after, FILE).ok()? == expected).then_some(after)
+    verified(&after, &expected).ok()
 }
 
 /// Returns the entry of the node `id` in `body`, as a value that can be added to another text.
-pub fn node_in(body: &str, id: &NodeId) -> Result<YamlValue, YamlEditError> {
-    let tree = tree_of(body)?;
-    let index = index_of(&tree, id)?;
+pub fn node_in(body: &YamlText, id: &NodeId) -> Result<YamlValue, YamlEditError> {
+    let tree = body.tree();
+    let index = index_of(tree, id)?;
     let found = tree.at(&[Step::Key("nodes".into()), Step::Item(index)]);
     found
         .and_then(YamlValue::of)
@@ -215,7 +217,7 @@ pub fn node_of(text: &str, file: &str) -> Result<YamlValue, ConfigError> {
 
 /// Applies one edit to `text`. The result is checked only as YAML, because it may take further
 /// edits to make it a valid cluster.yaml.
-pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> {
+pub fn apply_edit(text: &YamlText, edit: &YamlEdit) -> Result<YamlText, YamlEditError> {
     if let YamlEdit::Merge(steps, pairs) = edit {
         return apply_merge(text, steps, pairs);
     }
@@ -224,8 +226,8 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
     let may_set_mapping =
         matches!(edit, YamlEdit::PutEntry(..) | YamlEdit::At(_, Some(YamlValue::Table(_))));
     if may_set_mapping {
-        let mut current = text.to_owned();
-        while let Some(after) = apply_next_change(&current, &tree_of(&current)?, edit)? {
+        let mut current = text.clone();
+        while let Some(after) = apply_next_change(&current, edit)? {
             current = after;
         }
         return Ok(current);
@@ -233,51 +235,36 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
 
     // All other edits need only one change, so apply them once. A loop could even fail: after a
     // rename, a second round would not find the check under its old name.
-    let tree = tree_of(text)?;
-    match apply_next_change(text, &tree, edit)? {
-        Some(after) => references::follow_rename(&tree, after, edit),
-        None => Ok(text.to_owned()),
+    match apply_next_change(text, edit)? {
+        Some(after) => references::follow_rename(text.tree(), after, edit),
+        None => Ok(text.clone()),
     }
 }
 
-/// Makes the next change that `edit` requires in `text`, whose parsed form is `tree`. Returns the
-/// new text, or `None` if nothing has to change. `edit` must not be a [`YamlEdit::Merge`].
-fn apply_next_change(
-    text: &str,
-    tree: &YamlNode,
-    edit: &YamlEdit,
-) -> Result<Option<String>, YamlEditError> {
-    let Some(change) = TextChange::of(tree, edit)? else { return Ok(None) };
-    let spans = Spans::scan(text, tree).ok_or(YamlEditError::ByHand("its layout is unusual"))?;
-    let after = apply::apply(&spans, &change)?;
-
-    // Verify the text edit by making the same change in the tree.
-    let mut expected = tree.clone();
-    change.apply_to(&mut expected);
-    let actual = yaml::read(&after, FILE).ok();
-    let is_as_expected = actual.is_some_and(|actual| ordered(actual) == ordered(expected));
-    if !is_as_expected {
-        return Err(YamlEditError::ByHand("its layout is unusual"));
-    }
-
+/// Makes the next change that `edit` requires in `text`. Returns the new text, or `None` if nothing
+/// has to change. `edit` must not be a [`YamlEdit::Merge`].
+fn apply_next_change(text: &YamlText, edit: &YamlEdit) -> Result<Option<YamlText>, YamlEditError> {
+    let Some(change) = TextChange::of(text.tree(), edit)? else { return Ok(None) };
+    let (after, _) = batch::apply_independent(text, &[change])?;
     Ok(Some(after))
+}
+
+/// Parses the edited `text`, and fails unless it has the tree that the edit should produce.
+fn verified(text: &str, expected: &YamlNode) -> Result<YamlText, YamlEditError> {
+    let parsed = YamlText::read(text, FILE).ok();
+    parsed.filter(|it| it.tree().is_equivalent(expected)).ok_or(UNUSUAL)
 }
 
 /// Applies a [`YamlEdit::Merge`] to `text`. The rules for merging work on trees, so this computes
 /// the wanted tree first. [`update`] then edits the text wherever it differs from that tree.
 fn apply_merge(
-    text: &str,
+    text: &YamlText,
     steps: &[String],
     pairs: &[(String, String)],
-) -> Result<String, YamlEditError> {
-    let wanted = merged(tree_of(text)?, steps, pairs)?;
+) -> Result<YamlText, YamlEditError> {
+    let wanted = merged(text.tree().clone(), steps, pairs)?;
     let why = "its layout is unusual, or a comment would be lost";
     update(text, &wanted).ok_or(YamlEditError::ByHand(why))
-}
-
-/// Parses `text` as YAML, without checking that it is a valid cluster.yaml.
-fn tree_of(text: &str) -> Result<YamlNode, YamlEditError> {
-    yaml::read(text, FILE).map_err(YamlEditError::Wrong)
 }
 
 /// Returns `tree` with the `KEY=VALUE` `pairs` merged into the mapping at `steps`.
@@ -380,7 +367,7 @@ impl TextChange {
         value: &YamlValue,
     ) -> Result<Option<Self>, YamlEditError> {
         let present = tree.at(path);
-        if present.cloned().map(ordered) == Some(ordered(value.tree())) {
+        if present.is_some_and(|present| present.is_equivalent(&value.tree())) {
             return Ok(None);
         }
 
@@ -510,7 +497,7 @@ fn path_of(keys: &[&str]) -> Vec<Step> {
 
 /// Converts the `steps` of a [`YamlEdit::At`] to a path in `tree`, by looking up list entries by
 /// name or index.
-fn resolve(tree: &YamlNode, steps: &[String]) -> Result<Vec<Step>, YamlEditError> {
+pub(super) fn resolve(tree: &YamlNode, steps: &[String]) -> Result<Vec<Step>, YamlEditError> {
     let mut path = Vec::new();
     for (depth, step) in steps.iter().enumerate() {
         let is_list = |key: &Key| matches!(key.shape, Shape::Entries(_));
@@ -596,22 +583,4 @@ fn node(member: &Member) -> YamlValue {
     entries.push(("key".to_owned(), YamlValue::Text(format!("SHA256:{}", member.pin))));
     entries.push(("storage".to_owned(), YamlValue::Text(member.storage.to_string())));
     YamlValue::Table(entries)
-}
-
-/// Sorts the keys of all mappings in `tree`, so that trees can be compared regardless of key order.
-fn ordered(tree: YamlNode) -> YamlNode {
-    match tree {
-        YamlNode::Table(entries) => {
-            let entries = entries.into_iter().map(|(key, value)| (key, ordered(value)));
-            let mut entries: Vec<_> = entries.collect();
-            entries.sort_by(|(one, _), (other, _)| one.cmp(other));
-            YamlNode::Table(entries)
-        }
-        YamlNode::List(items) => YamlNode::List(items.into_iter().map(ordered).collect()),
-        YamlNode::Nothing
-        | YamlNode::Switch(_)
-        | YamlNode::Whole(_)
-        | YamlNode::Number
-        | YamlNode::Text(_) => tree,
-    }
 }

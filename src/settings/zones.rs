@@ -2,9 +2,8 @@
 //! because its result must not depend on the time zone database of the machine that runs it.
 
 use super::error::ConfigError;
-use super::reader::located;
 use super::spans::Step;
-use super::{extension, spelling};
+use super::{YamlText, spelling};
 
 /// The time zone names in a file, each with the path of the value that contains it.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -14,18 +13,13 @@ impl NamedZones {
     /// Rejects the edited `text` if it names a time zone for which `is_unknown` returns true. A
     /// zone that the previous text `before` already named is tolerated, so that it does not block
     /// unrelated edits.
-    ///
-    /// A build without monitoring (the small build) also rejects changes to the sections that it
-    /// cannot parse.
     pub fn check(
         &self,
         before: &str,
-        text: &str,
+        text: &YamlText,
         file: &str,
         is_unknown: fn(&str) -> bool,
     ) -> Result<(), ConfigError> {
-        extension::refuse_unread_changes(before, text, file)?;
-
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"/_+-".contains(c);
         // Check whether the previous text, `before`, already named the zone. `zone` has its
         // canonical capitalization, but `before` may have it in lower case. So also try each word
@@ -41,7 +35,7 @@ impl NamedZones {
             return Ok(());
         };
         let message = format!("there is no time zone `{}`", zone.escape_debug());
-        Err(located(&message, text, file, path).hint(
+        Err(text.problem_at(path, file, &message).hint(
             "write a name from /usr/share/zoneinfo, such as Europe/Berlin, or UTC; a former name \
              may need the package tzdata-legacy",
         ))

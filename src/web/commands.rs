@@ -12,11 +12,12 @@ use quorate_cli::command::CommandGroup::Nodes;
 use quorate_cli::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, UNREACHABLE, action, option, spec,
 };
-use quorate_cli::commands::operator::{self, operators};
+use quorate_cli::commands::operator::{self};
 use quorate_cli::commands::{Capability, Group};
-use quorate_cli::edit::propose::{CurrentDocument, conclude, edited};
-use quorate_cli::input::invalid;
+use quorate_cli::edit::current::CurrentDocument;
+use quorate_cli::edit::propose::{conclude, edited};
 use quorate_cli::terminal::console::{Console, Format};
+use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::web::{PORT_DEFAULT, WebSettings};
 use quorate_node::setup::identity;
 use quorate_protocol::types::{Hash, NodeId};
@@ -74,7 +75,7 @@ fn enable(args: &mut Args) -> Parsed {
         let mut has_link = false;
         let report = edited(&paths.socket, |current| {
             // Without --port, keep the current port if the web interface is already enabled.
-            let was_enabled = settings(current)?.is_some();
+            let was_enabled = settings(current).is_some();
             let port = if was_enabled { port } else { Some(port.unwrap_or(PORT_DEFAULT)) };
 
             let mut edits = Vec::new();
@@ -89,7 +90,7 @@ fn enable(args: &mut Args) -> Parsed {
             // `first_operator`. With `--operator`, a link is needed if that operator has no
             // password. Without the flag, it is needed only if no administrator has a password
             // either.
-            let all = operators(current)?;
+            let all = &current.document.operators;
             let is_relevant = |candidate: &&Operator| {
                 candidate.name == first_operator
                     || named.is_none() && candidate.permission == Permission::Admin
@@ -99,7 +100,7 @@ fn enable(args: &mut Args) -> Parsed {
                 // A new operator becomes an administrator. An existing operator's permission stays.
                 let is_new = all.iter().all(|it| it.name != first_operator);
                 let permission = is_new.then_some(Permission::Admin);
-                edits.extend(link_edits(&all, &first_operator, permission, &token));
+                edits.extend(link_edits(all, &first_operator, permission, &token));
             }
             Ok(edits)
         })?;
@@ -139,7 +140,7 @@ fn disable(_: &mut Args) -> Parsed {
         // Note the settings that this edit removes, so that the user can restore them.
         let mut flags = String::new();
         let report = edited(&paths.socket, |current| {
-            flags = settings(current)?.map(|it| flags_of(&it)).unwrap_or_default();
+            flags = settings(current).map(|it| flags_of(&it)).unwrap_or_default();
             Ok(vec![YamlEdit::at(&["web"], None)])
         })?;
 
@@ -202,11 +203,11 @@ fn password(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let token = new_token(&name)?;
         let report = edited(&paths.socket, |current| {
-            if settings(current)?.is_none() {
+            if settings(current).is_none() {
                 let off = "the web interface is off: run quorate web enable first";
                 return Err(Failure::new(Exit::No, off));
             }
-            Ok(link_edits(&operators(current)?, &name, permission, &token))
+            Ok(link_edits(&current.document.operators, &name, permission, &token))
         })?;
 
         let revision = report.revision;
@@ -217,8 +218,8 @@ fn password(args: &mut Args) -> Parsed {
 }
 
 /// Returns the `web` section of cluster.yaml, or `None` if the web interface is disabled.
-fn settings(current: &CurrentDocument) -> Result<Option<WebSettings>, Failure> {
-    WebSettings::of(&current.report.body).map_err(invalid)
+fn settings(current: &CurrentDocument) -> Option<WebSettings> {
+    FullSections::of(&current.document).web.clone()
 }
 
 /// Generates the secret of a one-time link, in the form `NAME~RANDOM`.
@@ -298,13 +299,13 @@ fn warn_of_links(
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
     let current = CurrentDocument::of(socket)?;
-    let Some(settings) = settings(&current)?.filter(|it| it.url.is_none()) else { return Ok(()) };
+    let Some(settings) = settings(&current).filter(|it| it.url.is_none()) else { return Ok(()) };
 
     // Collect the nodes whose alerts would link to a URL at which they do not listen. Skip the
     // nodes that have not answered or cannot become master.
     let mut mismatched: Vec<&str> = Vec::new();
     for node in web.nodes.iter().filter(|node| node.revision.is_some()) {
-        let member = current.config.members.all().find(|it| it.id.as_str() == node.node);
+        let member = current.document.config.members.all().find(|it| it.id.as_str() == node.node);
         if let Some(member) = member
             && member.may_lead()
             && node.url != Some(settings.base_url(member) + "/")

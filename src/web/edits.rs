@@ -1,33 +1,34 @@
-//! The API endpoints with which a browser reads and edits cluster.yaml.
+//! The API endpoints with which a browser edits cluster.yaml.
 //!
 //! Each edit is applied to the newest committed revision, and the operator is authorized against
-//! that same revision. If another edit is committed first, the edit is retried.
+//! that same revision. If another edit is committed first, the edit is retried. Every edit is
+//! reviewed, and one that deletes a maintenance window needs the operator's consent.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_cli::edit::propose::is_moved;
 use quorate_monitor::daemon::control::MonitorRequest;
-use quorate_monitor::settings::{local_zone, review};
 use quorate_node::setup::identity;
 use quorate_protocol::durable::Document;
 use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
+use quorate_settings::names;
 use quorate_settings::operators::Permission;
 use quorate_settings::pending_members::{INVITE_TTL, Invite};
+use quorate_settings::review::{self, EditReview};
 use quorate_settings::yaml_edit::changes::{self, ChangeError};
-use quorate_settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError};
-use quorate_settings::{masks, names};
+use quorate_settings::yaml_edit::{YamlEdit, YamlEditError};
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_wire::control::{EditReport, Request, Response};
 use quorate_wire::currency::CurrencyCheck;
 use quorate_wire::http::HttpResponse;
 use quorate_wire::proof::kept;
 use quorate_wire::token::Token;
-use quorate_wire::{document_archive, json};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::grants::first_grant;
 use super::login::WebUser;
+use super::revisions::diff_lines;
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
 
 /// How long an edit is retried while other edits are committed first, or while there is no master.
@@ -36,46 +37,27 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 const KNOWN_WITHIN: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Responds with a revision of cluster.yaml, as text and as a JSON tree, with secrets masked. This
-/// serves `GET /api/document` for the current revision, and `POST /api/revision` for an earlier
-/// one.
-pub(super) fn document(revision: u64, body: &str) -> ApiResult {
-    let text = masks::masked(body);
-    let tree = changes::as_json(&text);
-    let text = json::of(&text);
-    Ok(HttpResponse::json(200, format!(r#"{{"revision":{revision},"text":{text},"tree":{tree}}}"#)))
-}
-
 impl WebRouter {
     /// Handles `POST /api/edit`: applies the requested changes to cluster.yaml and commits them.
     pub(super) fn edit(&self, call: &ApiCall<'_>) -> ApiResult {
-        // `effects` receives the consequences of the edit from the closure. If `propose` retries
-        // the edit, the closure runs again, and the last result wins.
-        let effects = Cell::new(Vec::new());
-        let report = self.propose(call, Permission::Operate, &|user, newest| {
-            let edited = self.apply_changes(call, user, newest)?;
-            effects.set(edited.effects);
-            Ok(edited.text)
-        })?;
-
-        let mut report = json!(report);
-        report["effects"] = effects.take().into();
-        Ok(HttpResponse::json(200, report.to_string()))
+        let change = |user: &WebUser, newest: &Document| self.form_edit(call, user, newest);
+        let outcome = self.propose(call, Permission::Operate, &change)?;
+        Ok(HttpResponse::json(200, outcome.to_string()))
     }
 
     /// Handles `POST /api/probe`: applies the requested changes without saving them. With the
-    /// resulting configuration, it optionally runs one check, or sends a test message to one
-    /// contact.
+    /// resulting configuration, it runs one check, or sends a test message to one contact. If the
+    /// request names neither, the answer is the review of the changes.
     pub(super) fn probe(&self, call: &ApiCall<'_>, user: &WebUser, newest: &Document) -> ApiResult {
         require(user, Permission::Admin)?;
 
-        let EditedText { text, effects } = self.apply_changes(call, user, newest)?;
+        let edited = self.form_edit(call, user, newest)?;
+        let review = accepted(newest, &edited)?;
+        let text = edited.document.text().to_owned();
         let request = match (call.body.check.clone(), call.body.contact.clone()) {
             (Some(check), None) => MonitorRequest::Probe(check, Some(text)),
             (None, Some(contact)) => MonitorRequest::SendUnsaved(contact, text),
-            (None, None) => {
-                return Ok(HttpResponse::json(200, json!({"effects": effects}).to_string()));
-            }
+            (None, None) => return Ok(HttpResponse::json(200, as_json(&review).to_string())),
             (Some(_), Some(_)) => {
                 return Err(ApiError::new(400, "name either a check or a contact"));
             }
@@ -85,15 +67,39 @@ impl WebRouter {
     }
 
     /// Handles `POST /api/restore`: reverts cluster.yaml to an earlier revision, but keeps the
-    /// current members, operators and overrides.
-    pub(super) fn restore(&self, call: &ApiCall<'_>) -> ApiResult {
-        let report = self.propose(call, Permission::Admin, &|_, newest| {
-            if newest.revision != call.body.base {
+    /// current members, operators and overrides. With `preview`, the answer is the review of that
+    /// edit, and the revision on which it is based.
+    pub(super) fn restore(
+        &self,
+        call: &ApiCall<'_>,
+        user: &WebUser,
+        newest: &Document,
+    ) -> ApiResult {
+        require(user, Permission::Admin)?;
+        let going_back = |newest: &Document| -> Result<_, ApiError> {
+            let earlier = self.document_of(call.body.revision, newest)?;
+            Ok(changes::going_back(&earlier.source, ClusterDocument::of(newest))?)
+        };
+
+        if call.body.preview {
+            let old = ClusterDocument::of(newest);
+            let edited = going_back(newest)?;
+            let mut preview = as_json(&review::review(old, &edited, clock::wall_ms()));
+            preview["diff"] = diff_lines(old, &edited.document).into();
+            preview["base"] = newest.revision.into();
+            return Ok(HttpResponse::json(200, preview.to_string()));
+        }
+
+        let outcome = self.propose(call, Permission::Admin, &|_, newest| {
+            let edited = going_back(newest)?;
+            // If the answer to an earlier request was lost, there is nothing left to look at.
+            let is_done = edited.document.source == ClusterDocument::of(newest).source;
+            if newest.revision != call.body.base && !is_done {
                 return Err(ApiError::new(409, "cluster.yaml has changed meanwhile: look again"));
             }
-            Ok(changes::with_access_of(&self.body_of(call.body.revision, newest)?, &newest.body)?)
+            Ok(edited)
         })?;
-        Ok(HttpResponse::json(200, json::of(&report)))
+        Ok(HttpResponse::json(200, outcome.to_string()))
     }
 
     /// Handles `POST /api/invite`: adds an invitation to cluster.yaml, and returns the token with
@@ -122,61 +128,15 @@ impl WebRouter {
             let mut edits: Vec<YamlEdit> =
                 pending.removals("", &clock::wall_seconds(Duration::ZERO));
             edits.push(invite.addition());
-            Ok(yaml_edit::write(&newest.body, &edits)?)
+            Ok(EditedDocument::of_keys(ClusterDocument::of(newest), &edits)?)
         })?;
 
         let report = json!({"token": token.spell(), "until": invite.until});
         Ok(HttpResponse::json(200, report.to_string()))
     }
 
-    /// Applies the changes in the body of `call` to the text of `newest`. Fails if the result would
-    /// cause a new configuration warning.
-    fn apply_changes(
-        &self,
-        call: &ApiCall<'_>,
-        user: &WebUser,
-        newest: &Document,
-    ) -> Result<EditedText, ApiError> {
-        let base = self.body_of(call.body.base, newest)?;
-        let wanted = &call.body.changes;
-
-        // Only an administrator may change secrets. Check this before the changes are applied,
-        // because an error from applying them could reveal something about a secret's value.
-        if user.operator.permission < Permission::Admin
-            && !masks::keeps_masks(&changes::merged(wanted, &base, &newest.body)?, &newest.body)
-        {
-            require(user, Permission::Admin)?;
-        }
-
-        let mut edited = changes::apply(wanted, &base, &newest.body)?;
-        if let Some(name) = &call.body.check
-            && let Some(zone) = &call.body.zone
-            && let Some(beat) = local_zone::beat_of(&edited.text, name)
-            && local_zone::beat_lacks_zone(&beat)
-        {
-            let edit = local_zone::edit_of_beat(name, &beat, zone);
-            edited.text = yaml_edit::write(&edited.text, &[edit])?;
-        }
-
-        let warning = review::new_warning(&newest.body, &edited.text, clock::wall_ms());
-        match warning {
-            Some(warning) => Err(ApiError::new(422, &warning)),
-            None => Ok(edited),
-        }
-    }
-
-    /// Returns the text of cluster.yaml at `revision`, from `newest` or from this node's archive.
-    pub(super) fn body_of(&self, revision: u64, newest: &Document) -> Result<String, ApiError> {
-        if revision == newest.revision {
-            return Ok(newest.body.to_string());
-        }
-
-        let found = document_archive::find(&self.pages.state_dir, revision);
-        let missing = || format!("this node does not have revision {revision}: reload the page");
-        found.map(|it| it.body).ok_or_else(|| ApiError::new(409, &missing()))
-    }
-
-    /// Calls `change` with the newest cluster.yaml, and commits the text that it returns.
+    /// Calls `change` with the newest cluster.yaml, and reviews and commits the result. Returns the
+    /// report of the edit, with its `review`.
     ///
     /// The resulting edit is authorized like one from a remote command-line client (`--host`). But
     /// the errors of `change` could already reveal information, so the operator needs the
@@ -185,25 +145,31 @@ impl WebRouter {
         &self,
         call: &ApiCall<'_>,
         least: Permission,
-        change: &dyn Fn(&WebUser, &Document) -> Result<String, ApiError>,
-    ) -> Result<EditReport, ApiError> {
+        change: &dyn Fn(&WebUser, &Document) -> Result<EditedDocument, ApiError>,
+    ) -> Result<Value, ApiError> {
         let mut is_reauthenticated = false;
-        self.commit(&mut |newest| {
+        let mut last_review = Value::Null;
+        let report = self.commit(&mut |newest| {
             let user = self.user_of(call, newest)?;
             require(&user, least)?;
 
-            let body = change(&user, newest)?;
-            if body == *newest.body {
+            let edited = change(&user, newest)?;
+            let review = accepted(newest, &edited)?;
+            last_review = as_json(&review);
+
+            let old = ClusterDocument::of(newest);
+            let new = &edited.document;
+            if new.source == old.source {
                 return Ok(Response::Edit(self.unchanged(newest.revision)));
             }
+            require_consent(call, &review)?;
 
             // An administrator must enter the password again for an edit that grants access. If the
             // edit is retried, the password is not checked a second time.
             let is_admin = user.operator.permission == Permission::Admin;
             if is_admin
                 && !is_reauthenticated
-                && let Some(grant) =
-                    first_grant(ClusterDocument::of(newest), &body).map_err(ChangeError::from)?
+                && let Some(grant) = first_grant(old, new)
             {
                 self.reauthenticate(call, &user, &grant)?;
                 is_reauthenticated = true;
@@ -212,11 +178,19 @@ impl WebRouter {
             // Only an administrator may submit a cluster.yaml that contains secrets in plain text,
             // here as on the remote command line. For any other operator, replace the secrets by
             // placeholders before submitting.
-            let body = if is_admin { body } else { masks::masked(&body) };
+            let body = if is_admin {
+                new.text().to_owned()
+            } else {
+                new.source.masked_beside(&new.source, "")
+            };
             let request = Request::Edit { revision: newest.revision, body };
             let answer = self.operators.ask(&user.operator, call.client, &request)?.pop();
             answer.ok_or(ApiError::new(503, "the outcome is unknown: reload the page"))
-        })
+        })?;
+
+        let mut report = json!(report);
+        report["review"] = last_review;
+        Ok(report)
     }
 
     /// Returns the report for an edit that changes nothing in `revision` of cluster.yaml. This
@@ -279,8 +253,40 @@ impl WebRouter {
     }
 }
 
+/// Reviews the edit of `newest`. A refusal becomes an error at the field that it concerns.
+fn accepted(newest: &Document, edited: &EditedDocument) -> Result<EditReview, ChangeError> {
+    let review = review::review(ClusterDocument::of(newest), edited, clock::wall_ms());
+    review.accepted().map_err(|refusal| ChangeError::at(&edited.document.source, refusal))
+}
+
+/// Fails if the edit deletes a maintenance window, and the request does not accept that. The browser
+/// then asks the operator, and repeats the request.
+fn require_consent(call: &ApiCall<'_>, review: &EditReview) -> Result<(), ApiError> {
+    let unseen = review.lost_windows.iter().find(|it| !call.body.accepted.contains(it));
+    let Some(loss) = unseen else { return Ok(()) };
+    Err(ApiError {
+        details: Box::new(json!({"lost_windows": review.lost_windows})),
+        ..ApiError::new(409, &format!("nothing was changed yet: with this edit, {loss}"))
+    })
+}
+
+fn as_json(review: &EditReview) -> Value {
+    json!({
+        "changes": review::listing(&review.changes),
+        "secrets": review.secrets,
+        "references": review.references,
+        "lost_windows": review.lost_windows,
+        "publications": review.publications,
+        "warnings": review.warnings,
+        "refusals": review.refusals.iter().map(|it| it.message.as_str()).collect::<Value>(),
+    })
+}
+
 /// Fails with status 403 unless the operator has at least the permission `least`.
-fn require(WebUser { operator, .. }: &WebUser, least: Permission) -> Result<(), ApiError> {
+pub(super) fn require(
+    WebUser { operator, .. }: &WebUser,
+    least: Permission,
+) -> Result<(), ApiError> {
     if operator.permission >= least {
         return Ok(());
     }

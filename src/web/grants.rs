@@ -6,44 +6,38 @@
 
 use quorate_monitor::settings::FullSections;
 use quorate_protocol::membership::Member;
-use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::operators::Operator;
 
-/// Checks whether the edit from `old` to the text `after` gives anyone new access. If so, returns a
+/// Checks whether the edit from `old` to `new` gives anyone new access. If so, returns a
 /// description of the first grant that it finds. The description completes the sentence "enter your
 /// password again to …".
-pub(crate) fn first_grant(
-    old: &ClusterDocument,
-    after: &str,
-) -> Result<Option<String>, ConfigError> {
-    let new = ClusterDocument::committed(after)?;
-
+pub(crate) fn first_grant(old: &ClusterDocument, new: &ClusterDocument) -> Option<String> {
     if new.pending.invites.iter().any(|it| !old.pending.invites.contains(it)) {
-        return Ok(Some("invite a node".to_owned()));
+        return Some("invite a node".to_owned());
     }
 
     for member in new.config.members.all() {
-        if member_gains_access(member, old, &new) {
-            return Ok(Some(format!("give node {} a key or a role", member.id)));
+        if member_gains_access(member, old, new) {
+            return Some(format!("give node {} a key or a role", member.id));
         }
     }
 
     for operator in &new.operators {
         if !old.operators.iter().any(|previous| includes(previous, operator)) {
-            return Ok(Some(format!("give operator {} access", operator.name)));
+            return Some(format!("give operator {} access", operator.name));
         }
     }
 
     // Changing `web.url` can grant access. `quorate operator password` prints secret links under
     // that URL, so whoever controls the URL could obtain them.
     let old_url = FullSections::of(old).web.as_ref().and_then(|web| web.url.as_ref());
-    let new_url = FullSections::of(&new).web.as_ref().and_then(|web| web.url.as_ref());
+    let new_url = FullSections::of(new).web.as_ref().and_then(|web| web.url.as_ref());
     if new_url.is_some() && new_url != old_url {
-        return Ok(Some("change the address of the web interface".to_owned()));
+        return Some("change the address of the web interface".to_owned());
     }
 
-    Ok(None)
+    None
 }
 
 /// Returns whether the change from `old` to `new` gives `member` new access. That is the case if

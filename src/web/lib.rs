@@ -24,6 +24,8 @@ pub mod password;
 mod login;
 pub(crate) mod grants;
 mod edits;
+mod form_edits;
+mod revisions;
 mod declarations;
 mod static_files;
 mod public;
@@ -48,6 +50,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::extension::WebInterface;
+use crate::form_edits::ShownConflicts;
 use crate::listener::ListenerPlan;
 use crate::login::{SignIn, WebUser};
 
@@ -102,8 +105,16 @@ struct ApiBody {
     base: u64,
     /// The revision of cluster.yaml to fetch or restore.
     revision: u64,
+    /// The number of revisions that `/api/revisions` lists.
+    count: usize,
+    /// Whether `/api/restore` only tells what it would do.
+    preview: bool,
     /// The requested changes to cluster.yaml.
     changes: Vec<PathChange>,
+    /// The conflicts that the operator has seen, and wants to overwrite.
+    shown: Option<ShownConflicts>,
+    /// The sentences about deleted maintenance windows to which the operator has agreed.
+    accepted: Vec<String>,
     /// The check that `/api/probe` should run, or whose schedule `zone` applies to.
     check: Option<String>,
     /// The browser's time zone, for a newly entered schedule that may lack one.
@@ -125,6 +136,8 @@ struct ApiError {
     /// field.
     path: Vec<PathStep>,
     retry_after_s: Option<u64>,
+    /// Further fields of the JSON body.
+    details: Box<Value>,
 }
 
 impl Handler for WebRouter {
@@ -213,10 +226,9 @@ impl WebRouter {
         let user = self.user_of(call, &document)?;
         match (is_post, path) {
             (false, "session") => self.renew(call, user, &document),
-            (false, "document") => edits::document(document.revision, &document.body),
-            (true, "revision") => {
-                edits::document(call.body.revision, &self.body_of(call.body.revision, &document)?)
-            }
+            (false, "document") => revisions::newest(&document),
+            (true, "revision") => self.revision(call, &document),
+            (true, "revisions") => self.revisions(call, &document),
             (false, "keys") => Ok(HttpResponse::json(200, declarations::of_cluster())),
             (false, _) if REPORTS.contains(&path) || path.starts_with("checks/") => {
                 let mut inner = request.clone();
@@ -228,7 +240,7 @@ impl WebRouter {
             (true, "request") => self.forward(call, &user, &control_request(body)?),
             (true, "edit") => self.edit(call),
             (true, "probe") => self.probe(call, &user, &document),
-            (true, "restore") => self.restore(call),
+            (true, "restore") => self.restore(call, &user, &document),
             (true, "invite") => self.invite(call),
             _ => Err(ApiError::not_found()),
         }
@@ -290,7 +302,14 @@ impl ApiError {
     /// Creates an error with an HTTP status. Status 503 asks the client to retry after one second.
     fn new(status: u16, reason: &str) -> Self {
         let retry_after_s = (status == 503).then_some(1);
-        Self { status, reason: reason.to_owned(), hint: None, path: Vec::new(), retry_after_s }
+        Self {
+            status,
+            reason: reason.to_owned(),
+            hint: None,
+            path: Vec::new(),
+            retry_after_s,
+            details: Box::new(json!({})),
+        }
     }
 
     fn not_found() -> Self {
@@ -303,13 +322,11 @@ impl ApiError {
     }
 
     fn answer(self) -> HttpResponse {
-        let step = |step: PathStep| match step {
-            PathStep::Name(name) => Value::from(name),
-            PathStep::Index(index) => Value::from(index),
-        };
-        let path =
-            (!self.path.is_empty()).then(|| self.path.into_iter().map(step).collect::<Value>());
-        let report = json!({"ok": false, "reason": self.reason, "hint": self.hint, "path": path});
+        let mut report = *self.details;
+        report["ok"] = false.into();
+        report["reason"] = self.reason.into();
+        report["hint"] = self.hint.into();
+        report["path"] = if self.path.is_empty() { Value::Null } else { json!(self.path) };
 
         let lines =
             self.retry_after_s.map(|it| format!("Retry-After: {it}\r\n")).unwrap_or_default();

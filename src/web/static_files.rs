@@ -23,7 +23,7 @@ macro_rules! assets {
 static SHARED: &[(&str, &str)] =
     assets!["base.css" "charts.js" "dom.js" "format.js" "parts.js" "requests.js"];
 static OF_STATUS_PAGE: &[(&str, &str)] = assets![
-    "password_prompt.js" "group_pages.js"
+    "prompts.js" "secrets.js" "group_pages.js"
     "page.css" "page.js" "store.js" "headline.js" "checks.js" "check.js" "incidents.js"
     "cluster.js" "links.js" "account.js" "forms.css" "session.js" "sign_in.js" "dialog.js"
     "inputs.js" "fields.js" "editor.js" "controls.js" "settings.js"

@@ -1,7 +1,8 @@
 //! A valid cluster.yaml for tests to build on.
 
 use quorate_protocol::membership::ClusterConfig;
-use quorate_settings::{ConfigError, cluster};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::{ConfigError, YamlText, cluster};
 
 /// A valid cluster.yaml with three nodes. Each test changes one thing in it.
 pub const SHOP: &str = r#"# our shop
@@ -30,6 +31,18 @@ pub fn committed(lines: &str) -> String {
     let body = body.unwrap_or_else(|problem| panic!("{problem}\n{lines}"));
     assert!(cluster::parse_agreed(&body, "").unwrap().is_understood);
     body
+}
+
+/// Parses `text`, which must be valid YAML.
+#[track_caller]
+pub fn yaml_text(text: &str) -> YamlText {
+    YamlText::read(text, "").unwrap()
+}
+
+/// Parses `text` as a node does that receives it from the cluster.
+#[track_caller]
+pub fn stored(text: &str) -> ClusterDocument {
+    ClusterDocument::committed(text).unwrap()
 }
 
 pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {

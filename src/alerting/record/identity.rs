@@ -130,6 +130,18 @@ impl FirstNames {
 pub type Renames = ByEntry<Name>;
 
 impl Renames {
+    /// Returns the renames that the master will detect when `old` is replaced by `new`.
+    pub fn between(old: &ByEntry<Definition>, new: &ByEntry<Definition>) -> Self {
+        let find = |old: &BTreeMap<Name, Definition>, new| {
+            let previous = old.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
+            find_renames(&previous, new)
+        };
+        Self {
+            checks: find(&old.checks, &new.checks),
+            contacts: find(&old.contacts, &new.contacts),
+        }
+    }
+
     /// Returns `subject` with these renames applied.
     pub(crate) fn of(&self, subject: &Subject) -> Subject {
         let mut subject = subject.clone();

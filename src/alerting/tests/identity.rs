@@ -186,6 +186,7 @@ fn a_rename_is_recognized_only_if_it_is_unambiguous_or_declared_with_was() {
         (&["a 1, b 2", "a 2 b, b 1 a", "a 3 b, b 1 a"], &["b", "a"]),
         (&["a 1", "b 2 a", "a 3, b 2 a", "a 3, c 2 a"], &["new", "a"]),
         (&["a 1, b 2", "a 1, b 2 a"], &["a", "b"]),
+        (&["a 1, b 2 a", "b 2, c 3 a"], &["b", "a"]),
         (&["a 1", "x 9", "b 2 a"], &["new"]),
         (&["a 1", "x 9", "a 1"], &["a"]),
         (&["a 1", "x 9", "a 2"], &["new"]),

@@ -11,27 +11,26 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_settings::cluster::ClusterDocument;
-use quorate_settings::extension::{refuse_fragment, unrecognized_renames};
-use quorate_settings::operators::with_logins_of;
+use quorate_settings::edited::EditedDocument;
+use quorate_settings::extension::refuse_fragment;
+use quorate_settings::operators::edits_to_keep_logins;
 use quorate_settings::paths::ResolvedPath;
-use quorate_settings::{cluster, destination, masks};
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{DocumentReport, EditReport};
+use quorate_wire::control::EditReport;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, committed};
+use crate::client;
 use crate::command::CommandGroup::Control;
 use crate::command::{
     CommandSpec, EDITING, JSON, Operand, Parsed, REBASE, WAIT, action, option, spec, switch,
 };
+use crate::edit::current::CurrentDocument;
 use crate::edit::ended_overrides;
 use crate::edit::lock::EditLock;
-use crate::edit::propose::{
-    DECIDED_WITHIN, check, conclude, is_moved, require_secrets, unchanged, warn_of_outdated_voters,
-    with_unix_line_ends,
-};
+use crate::edit::propose::{DECIDED_WITHIN, conclude, is_moved, unchanged};
 use crate::edit::readmission::without_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
+use crate::edit::review::{self, FORCE, Unattended};
 use crate::edit::run_plan::{self, StepCounter};
 use crate::input::{self, invalid};
 use crate::terminal::console::{Console, Format, Outcome};
@@ -45,6 +44,7 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
         REBASE,
         switch("readmit", "also restore revoked credentials"),
         switch("keep-overrides", "keep maintenance, standbys and service stops"),
+        FORCE,
         WAIT,
         JSON,
     ],
@@ -62,7 +62,8 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
             invitations, nodes and keys that were revoked are left out with a warning,\n\
             unless you give --readmit. Passwords of operators always stay as they are.\n\n\
             A maintenance, standby or service stop that the text lacks ends with a\n\
-            warning, unless you give --keep-overrides.",
+            warning, unless you give --keep-overrides. In a terminal, the command asks\n\
+            before it removes a maintenance window.",
     exits: EDITING,
     examples: "quorate apply cluster.yaml --dry-run\n\
                quorate apply --revision 12  # goes back to that revision",
@@ -86,6 +87,8 @@ pub struct ApplyOptions {
     pub readmit: bool,
     /// Whether to keep the maintenance, standbys and service stops that the text would end.
     pub keep_overrides: bool,
+    /// Whether to remove a maintenance window without asking.
+    pub force: bool,
     /// How long to retry while the cluster cannot decide on the edit, for example because it has no
     /// master.
     pub timeout: Duration,
@@ -131,6 +134,7 @@ impl ApplyOptions {
             rebase: args.has("rebase"),
             readmit: args.has("readmit"),
             keep_overrides: args.has("keep-overrides"),
+            force: args.has("force"),
             timeout: args.duration("wait", DECIDED_WITHIN)?,
             format: args.format(),
         })
@@ -139,39 +143,47 @@ impl ApplyOptions {
 
 fn apply(socket: &ResolvedPath, options: &ApplyOptions, console: &mut Console<'_>) -> Outcome {
     let (text, name) = read_source(socket, &options.text)?;
-    // A likely mistake is to pass only the monitoring sections instead of a whole cluster.yaml. If
-    // parsing fails, `refuse_fragment` checks for that mistake and gives a more helpful error.
-    let document = ClusterDocument::parse(&text, &name)
-        .map_err(|problem| invalid(refuse_fragment(&text, &name).err().unwrap_or(problem)))?;
     let _lock = EditLock::take(socket, options.timeout);
-    apply_text(socket, options, &document, &text, &name, console)
+    apply_text(socket, options, &text, &name, console)
 }
 
 /// The revision of cluster.yaml on which an edit is based.
-struct Base {
-    revision: u64,
-    /// The content of the base revision, or `None` if this node has not stored it.
-    document: Option<DocumentReport>,
+enum Base {
+    /// The latest committed revision that this command has seen.
+    Current,
+    Other(Box<CurrentDocument>),
+    /// The number of a revision that this node has not stored.
+    Unknown(u64),
 }
 
 impl Base {
-    fn of(document: DocumentReport) -> Self {
-        Self { revision: document.revision, document: Some(document) }
+    fn revision(&self, current: &CurrentDocument) -> u64 {
+        match self {
+            Self::Current => current.report.revision,
+            Self::Other(base) => base.report.revision,
+            Self::Unknown(revision) => *revision,
+        }
     }
 
-    /// Returns the text of the base revision. If this node has not stored it, returns the text of
-    /// `current`.
-    fn text_or<'a>(&'a self, current: &'a DocumentReport) -> &'a str {
-        &self.document.as_ref().unwrap_or(current).body
+    /// Returns the base revision, or `current` if this node has not stored it.
+    fn or<'a>(&'a self, current: &'a CurrentDocument) -> &'a CurrentDocument {
+        match self {
+            Self::Other(base) => base,
+            Self::Current | Self::Unknown(_) => current,
+        }
+    }
+
+    fn is_outdated(&self, current: &CurrentDocument) -> bool {
+        self.revision(current) < current.report.revision
     }
 }
 
-/// A new text for cluster.yaml that is ready to be proposed.
+/// A new cluster.yaml that is ready to be proposed.
 struct Edit {
-    text: String,
+    edited: EditedDocument,
     base: Base,
-    /// The latest committed revision that this command has seen. It may differ from `base`.
-    current: DocumentReport,
+    /// The latest committed revision that this command has seen.
+    current: CurrentDocument,
 }
 
 /// The result of proposing an `Edit`.
@@ -182,51 +194,47 @@ enum ProposalEnd {
     Outdated(EditReport),
 }
 
-/// Proposes `given` as the new cluster.yaml. `document` is the parsed form of `given`, and `name`
-/// identifies the text in messages.
+/// Proposes `given` as the new cluster.yaml. `name` identifies the text in messages.
 fn apply_text(
     socket: &ResolvedPath,
     options: &ApplyOptions,
-    document: &ClusterDocument,
     given: &str,
     name: &str,
     console: &mut Console<'_>,
 ) -> Outcome {
-    let current = with_unix_line_ends(committed(socket)?);
-    let notes = check(&current.body, document, given, name).map_err(invalid)?;
+    // A likely mistake is to pass only the monitoring sections instead of a whole cluster.yaml. If
+    // parsing fails, `refuse_fragment` checks for that mistake and gives a more helpful error.
+    let invalid_text = |problem| invalid(refuse_fragment(given, name).err().unwrap_or(problem));
+    // An error in the text is reported even if there is no daemon.
+    let current = CurrentDocument::of(socket).map_err(|failure| {
+        ClusterDocument::parse(given, name).err().map_or(failure, invalid_text)
+    })?;
 
-    // Replace each masked secret in the text with its value from the base revision.
-    let base = fetch_base(socket, &options.text, &current);
-    let base_text = base.text_or(&current);
-    let text = masks::restored(given, base_text);
-    if masks::has_masks(&text) {
-        require_secrets(&current.body)?;
-    }
-    destination::refuse_moved_masks(given, base_text, name).map_err(invalid)?;
-    let mut text = cluster::usual_spelling(&text, name).map_err(invalid)?;
+    // The masks in the text stand for the secrets of the base revision.
+    let base = fetch_base(socket, &options.text, &current)?;
+    let mut edited =
+        EditedDocument::of_text(&base.or(&current).document, given, name).map_err(|problem| {
+            current.require_secrets().err().unwrap_or_else(|| invalid_text(problem))
+        })?;
 
     // If the text is based on an older revision, `commit` first merges it with the newer revisions,
     // and takes this step afterwards.
-    if base.revision >= current.revision {
-        text = protect_present_state(socket, options, &current, &text, console)?;
+    if !base.is_outdated(&current) {
+        edited = protect_present_state(socket, options, &current, edited, console)?;
     }
 
-    if text == current.body {
-        let report = unchanged(socket, &current, options.timeout)?;
+    if edited.document.source == current.document.source {
+        let report = unchanged(socket, &current.report, options.timeout)?;
         // The text equals this node's copy of cluster.yaml, so there seems to be nothing to do. But
         // the cluster may have committed a newer revision than that copy (`is_moved`). In that
         // case, start over and compare the text with the newer revision.
         if is_moved(&report) {
-            return apply_text(socket, options, document, given, name, console);
+            return apply_text(socket, options, given, name, console);
         }
         return conclude(report, options.format, console);
     }
 
-    notes.iter().for_each(|note| console.note(note));
-    unrecognized_renames(&current.body, &text).iter().for_each(|note| console.note(note));
-    warn_of_outdated_voters(socket, &text, console)?;
-
-    commit(socket, options, Edit { text, base, current }, name, console)
+    commit(socket, options, Edit { edited, base, current }, name, console)
 }
 
 /// Proposes `edit`. Each time that another edit is committed first, offers to merge the two, and
@@ -242,9 +250,7 @@ fn commit(
     loop {
         // With `--rebase` and an outdated base revision, merge first. Proposing the unmerged text
         // would be pointless, because it would be rejected.
-        let merges_first = options.rebase
-            && edit.base.document.is_some()
-            && edit.base.revision != edit.current.revision;
+        let merges_first = options.rebase && matches!(edit.base, Base::Other(_));
         let rejection = if merges_first {
             None
         } else {
@@ -255,7 +261,7 @@ fn commit(
         };
 
         // Show the edits since the base revision, and try to merge the text with them.
-        let merge = offer_merge(socket, &edit.base, &edit.text, name, mode, console)?;
+        let merge = offer_merge(socket, &edit, name, mode, console)?;
         let Some((theirs, merged)) = merge else {
             if let Some(report) = rejection {
                 return conclude(report, options.format, console);
@@ -264,13 +270,13 @@ fn commit(
             return Err(Failure::new(Exit::No, message));
         };
 
-        let merged = protect_present_state(socket, options, &theirs, &merged, console)?;
-        if merged == theirs.body {
-            let report = unchanged(socket, &theirs, options.timeout)?;
+        let merged = protect_present_state(socket, options, &theirs, merged, console)?;
+        if merged.document.source == theirs.document.source {
+            let report = unchanged(socket, &theirs.report, options.timeout)?;
             return conclude(report, options.format, console);
         }
 
-        edit = Edit { text: merged, base: Base::of(theirs.clone()), current: theirs };
+        edit = Edit { edited: merged, base: Base::Current, current: theirs };
     }
 }
 
@@ -282,27 +288,35 @@ fn propose(
     name: &str,
     console: &mut Console<'_>,
 ) -> Result<ProposalEnd, Failure> {
-    let Edit { text, base, current } = edit;
+    let Edit { edited, base, current } = edit;
+    let before = &base.or(current).document;
+    let new = &edited.document;
+
+    let review = review::accepted(before, edited).map_err(invalid)?;
+    review::show_warnings(socket, &review, new, console)?;
     if options.format == Format::Text {
-        console.print(&difference(&current.body, text, ["committed", name]))?;
+        console.print(&difference(&current.document.source, &new.source, ["committed", name]))?;
     }
 
-    // An edit with an outdated base is rejected, so it ends nothing.
-    if base.revision >= current.revision {
-        ended_overrides::warn(&current.body, text, console)?;
+    // An edit with an outdated base is rejected, so it has no consequences.
+    if !base.is_outdated(current) {
+        review::show_consequences(&review, console);
+        review::show_ended_overrides(&review, console);
+        if !options.dry_run && !options.force {
+            review::confirm_lost_windows(&review, Unattended::Proceed, console)?;
+        }
     }
 
-    let before = base.text_or(current);
     if options.dry_run {
-        return show_plan(before, text, console).map(ProposalEnd::Finished);
+        return show_plan(before, new, console).map(ProposalEnd::Finished);
     }
 
     let step_counter = StepCounter::default();
     let report = run_plan::propose_steps(
         socket,
-        base.revision,
+        base.revision(current),
         before,
-        text,
+        new,
         options.timeout,
         step_counter,
         console,
@@ -319,9 +333,9 @@ fn propose(
     // particular attempt was committed.
     let has_explicit_base = matches!(options.text, ApplySource::File { made_from: Some(_), .. });
     if !has_explicit_base {
-        let newer = rebase::await_newer_revision(socket, base.revision)?;
-        if newer.body == *text {
-            let report = unchanged(socket, &newer, options.timeout)?;
+        let newer = rebase::await_newer_revision(socket, base.revision(current))?;
+        if newer.document.source == new.source {
+            let report = unchanged(socket, &newer.report, options.timeout)?;
             return conclude(report, options.format, console).map(ProposalEnd::Finished);
         }
     }
@@ -329,49 +343,55 @@ fn propose(
     Ok(ProposalEnd::Outdated(report))
 }
 
-/// Keeps an old text from undoing later decisions. Returns `text` with the operators' passwords
+/// Keeps an old text from undoing later decisions. Returns `edited` with the operators' passwords
 /// replaced by those in `present`, the currently committed revision. Also removes revoked
 /// credentials from the text, unless `--readmit` is given, and applies `--keep-overrides`.
 fn protect_present_state(
     socket: &ResolvedPath,
     options: &ApplyOptions,
-    present: &DocumentReport,
-    text: &str,
+    present: &CurrentDocument,
+    edited: EditedDocument,
     console: &mut Console<'_>,
-) -> Result<String, Failure> {
-    let mut text = with_logins_of(text, &present.body)
-        .map_err(|error| Failure::new(Exit::No, format!("nothing was changed: {error}")))?;
+) -> Result<EditedDocument, Failure> {
+    let mut edits = edits_to_keep_logins(&edited.document.operators, &present.document.operators);
     if options.keep_overrides {
-        text = ended_overrides::keep(&present.body, text, console)?;
+        edits.extend(ended_overrides::edits_to_keep(&present.document, &edited.document, console));
     }
-    if options.readmit { Ok(text) } else { without_revoked(socket, present, text, console) }
+
+    let edited = edited
+        .amended(&edits)
+        .map_err(|error| Failure::new(Exit::No, format!("nothing was changed: {error}")))?;
+    if options.readmit { Ok(edited) } else { without_revoked(socket, present, edited, console) }
 }
 
-/// Offers to merge `text` with the edits that were committed since `base`. Returns the latest
+/// Offers to merge `edit` with the edits that were committed since its base. Returns the latest
 /// committed revision and the merged text, or `None` if no merge takes place.
 fn offer_merge(
     socket: &ResolvedPath,
-    base: &Base,
-    text: &str,
+    Edit { edited, base, current }: &Edit,
     name: &str,
     mode: RebaseMode,
     console: &mut Console<'_>,
-) -> Result<Option<(DocumentReport, String)>, Failure> {
-    let Some(document) = &base.document else {
-        let unknown = base.revision;
+) -> Result<Option<(CurrentDocument, EditedDocument)>, Failure> {
+    if let Base::Unknown(unknown) = base {
         console.note(&format!(
             "This node does not have revision {unknown}, so the changes since then cannot \
              be shown."
         ));
         return Ok(None);
-    };
+    }
 
-    rebase::offer(socket, &Draft { base: document, text, name }, mode, console)
+    let draft = Draft { base: base.or(current), text: &edited.document.source, name };
+    rebase::offer(socket, &draft, mode, console)
 }
 
 /// Finishes a dry run by printing the steps needed to change cluster.yaml from `before` to `text`.
 /// Fails if that change is impossible.
-fn show_plan(before: &str, text: &str, console: &mut Console<'_>) -> Outcome {
+fn show_plan(
+    before: &ClusterDocument,
+    text: &ClusterDocument,
+    console: &mut Console<'_>,
+) -> Outcome {
     run_plan::refuse_impossible(before, text)?;
     if let Some(list) = run_plan::shown(before, text) {
         console.note(&list);
@@ -392,14 +412,18 @@ fn read_source(socket: &ResolvedPath, source: &ApplySource) -> Result<(String, S
 
 /// Returns the revision of cluster.yaml on which the edit is based: revision N for `quorate apply
 /// FILE --revision N`, and `current` in all other cases.
-fn fetch_base(socket: &ResolvedPath, source: &ApplySource, current: &DocumentReport) -> Base {
-    match source {
-        ApplySource::File { made_from: Some(number), .. } if *number != current.revision => {
+fn fetch_base(
+    socket: &ResolvedPath,
+    source: &ApplySource,
+    current: &CurrentDocument,
+) -> Result<Base, Failure> {
+    Ok(match source {
+        ApplySource::File { made_from: Some(number), .. } if *number != current.report.revision => {
             match client::revision(socket, *number) {
-                Ok(document) => Base::of(with_unix_line_ends(document)),
-                Err(_) => Base { revision: *number, document: None },
+                Ok(report) => Base::Other(Box::new(CurrentDocument::parse(report)?)),
+                Err(_) => Base::Unknown(*number),
             }
         }
-        ApplySource::File { .. } | ApplySource::Revision(_) => Base::of(current.clone()),
-    }
+        ApplySource::File { .. } | ApplySource::Revision(_) => Base::Current,
+    })
 }

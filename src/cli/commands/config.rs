@@ -7,22 +7,21 @@ use std::{fs, io};
 
 use quorate_runner::files;
 use quorate_settings::cluster::ClusterDocument;
-use quorate_settings::extension::refuse_fragment;
+use quorate_settings::extension::{refuse_fragment, refuse_unread_changes};
 use quorate_settings::node::{self, NodeSettings};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service::Step;
 use quorate_settings::suggest::is_same;
-use quorate_settings::{FileKind, cluster, kind_of, node_check, service};
+use quorate_settings::{FileKind, YamlText, cluster, document_notes, kind_of, node_check, service};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::Owners;
-use quorate_system::{kill, time_zone, trusted_path, watchdog_device};
+use quorate_system::{clock, kill, time_zone, trusted_path, watchdog_device};
 use quorate_wire::control::SCHEMA;
 use serde::Serialize;
 
 use crate::args::Args;
 use crate::command::CommandGroup::Configure;
 use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use crate::edit::propose;
 use crate::input::{config_failure, name_of, read};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::timing::{self, Budget, Preset};
@@ -129,8 +128,14 @@ fn check(
             [node_check(&node), refused_programs(&node), watchdog_notes(&node)].concat()
         }),
         FileKind::Cluster => ClusterDocument::parse(text, &name).and_then(|document| {
-            document.zones.check(before, text, &name, time_zone::is_unknown)?;
-            Ok(propose::notes(&document))
+            if !before.is_empty() {
+                refuse_unread_changes(&YamlText::read(before, &name)?, &document.source, &name)?;
+            }
+            document.zones.check(before, &document.source, &name, time_zone::is_unknown)?;
+
+            let timely = document.sections.warnings_at(clock::wall_ms());
+            let warnings = timely.iter().map(|warning| format!("warning: {warning}"));
+            Ok(document_notes(&document).into_iter().chain(warnings).collect())
         }),
     };
     let notes = notes.map_err(config_failure)?;

@@ -6,8 +6,8 @@
 
 use std::path::Path;
 
-use quorate_settings::masks;
 use quorate_settings::paths::Paths;
+use quorate_settings::{YamlText, masks};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::{DocumentReport, SCHEMA};
 use quorate_wire::document_archive::{Archive, RevisionReport};
@@ -19,6 +19,7 @@ use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Parsed, UNREACHABLE, action,
     option, spec,
 };
+use crate::input::invalid;
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 use crate::terminal::style::{Style, Tone};
@@ -84,10 +85,8 @@ pub(super) fn history(
     console: &mut Console<'_>,
 ) -> Outcome {
     let archive = load_archive(paths, console)?;
-    let all = &archive.documents;
-    let newest = all.len().saturating_sub(count)..all.len();
     let with_patch = detail == Detail::Patch;
-    let rows: Vec<_> = newest.map(|at| row(all, at, with_patch)).collect();
+    let rows = rows(&archive.documents, count, detail)?;
 
     match format {
         Format::Json => rows.iter().try_for_each(|row| console.print_json(row))?,
@@ -143,18 +142,32 @@ pub(super) fn daemon_or_files<T>(
     }
 }
 
-/// Builds the report for the revision `all[at]`. The report describes the changes only if the
-/// directly preceding revision is stored too.
-fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
-    let document = &all[at];
-    let previous = at.checked_sub(1).map(|at| &all[at]);
-    let previous = previous.filter(|previous| previous.revision + 1 == document.revision);
+/// Builds the reports for the newest `count` of `all` revisions. A report describes the changes only
+/// if the directly preceding revision is stored too.
+fn rows(
+    all: &[DocumentReport],
+    count: usize,
+    detail: Detail,
+) -> Result<Vec<RevisionReport>, Failure> {
+    let first = all.len().saturating_sub(count);
+    let mut rows = Vec::new();
+    let mut previous: Option<(u64, String, YamlText)> = None;
 
-    let patch = previous.map(|previous| {
-        let names = [previous, document].map(|report| format!("revision {}", report.revision));
-        difference(&previous.body, &document.body, [&names[0], &names[1]])
-    });
+    for (at, document) in all.iter().enumerate().skip(first.saturating_sub(1)) {
+        let name = format!("revision {}", document.revision);
+        let text = YamlText::read(&document.body, &name).map_err(invalid)?;
+        if at >= first {
+            let preceding = previous.filter(|(revision, ..)| revision + 1 == document.revision);
+            let patch =
+                preceding.map(|(_, old_name, old)| difference(&old, &text, [&old_name, &name]));
+            rows.push(row(document, patch, detail));
+        }
+        previous = Some((document.revision, name, text));
+    }
+    Ok(rows)
+}
 
+fn row(document: &DocumentReport, patch: Option<String>, detail: Detail) -> RevisionReport {
     // Count the added or removed lines, skipping the two header lines of the diff.
     let count_lines = |sign: char| {
         let body = patch.as_ref().map(|patch| patch.lines().skip(2));
@@ -171,7 +184,7 @@ fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
         added: count_lines('+'),
         removed: count_lines('-'),
         change: patch.as_deref().and_then(summary_line),
-        patch: if with_patch { patch } else { None },
+        patch: if detail == Detail::Patch { patch } else { None },
     }
 }
 

@@ -12,24 +12,22 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
-use quorate_settings::extension::unrecognized_renames;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
-use quorate_settings::{ConfigError, cluster, destination, masks};
+use quorate_settings::review::EditReview;
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::DocumentReport;
 use quorate_wire::environment;
 
 use crate::args::Args;
-use crate::client::committed;
 use crate::command::CommandGroup::Control;
 use crate::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
-use crate::edit::propose::{
-    DECIDED_WITHIN, check, conclude, is_moved, require_secrets, unchanged, warn_of_outdated_voters,
-    with_unix_line_ends,
-};
+use crate::edit::current::CurrentDocument;
+use crate::edit::propose::{DECIDED_WITHIN, conclude, is_moved, unchanged};
 use crate::edit::readmission::refuse_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
+use crate::edit::review;
 use crate::edit::run_plan::{self, StepCounter};
 use crate::input::{self, invalid};
 use crate::terminal::console::{Console, Format, Outcome};
@@ -105,18 +103,20 @@ fn edit(args: &mut Args) -> Parsed {
     let rebase = args.has("rebase");
 
     action(move |paths, console| {
-        let before = with_unix_line_ends(committed(&paths.socket)?);
-        require_secrets(&before.body)?;
+        let before = CurrentDocument::of(&paths.socket)?;
+        before.require_secrets()?;
 
-        let buffer = EditBuffer::create(&masks::masked(&before.body))?;
-        let text = match edited_text(&buffer, &before.body, console) {
-            Ok(text) => text,
+        let source = &before.document.source;
+        let masked = source.masked_beside(source, "");
+        let buffer = EditBuffer::create(&masked)?;
+        let edit = match edited_text(&buffer, masked, &before.document) {
+            Ok(edit) => edit,
             Err(failure) => return Err(buffer.mention_in(failure)),
         };
 
-        if text == before.body {
+        if edit.document.source == *source {
             buffer.remove();
-            let report = unchanged(&paths.socket, &before, timeout)?;
+            let report = unchanged(&paths.socket, &before.report, timeout)?;
             if is_moved(&report) {
                 // The user has changed nothing, and someone else has committed an edit in the
                 // meantime. There is nothing to conflict with, so only print a note.
@@ -127,7 +127,7 @@ fn edit(args: &mut Args) -> Parsed {
         }
 
         let mode = if rebase { RebaseMode::Given } else { RebaseMode::Asked };
-        let outcome = propose_edit(&paths.socket, before, text, timeout, mode, console);
+        let outcome = propose_edit(&paths.socket, before, edit, timeout, mode, console);
         match outcome {
             Ok(exit) => {
                 buffer.remove();
@@ -138,32 +138,32 @@ fn edit(args: &mut Args) -> Parsed {
     })
 }
 
-/// Proposes `text` as the new cluster.yaml. `before` is the revision that the user edited.
+/// Proposes `edit` as the new cluster.yaml. `before` is the revision that the user edited.
 ///
 /// If someone else's edit is committed first, the two edits can be merged and proposed again.
 /// `mode` decides whether the user must confirm the merge.
 fn propose_edit(
     socket: &ResolvedPath,
-    mut before: DocumentReport,
-    mut text: String,
+    mut before: CurrentDocument,
+    mut edit: ReviewedEdit,
     timeout: Duration,
     mode: RebaseMode,
     console: &mut Console<'_>,
 ) -> Outcome {
-    unrecognized_renames(&before.body, &text).iter().for_each(|note| console.note(note));
-    warn_of_outdated_voters(socket, &text, console)?;
-
     loop {
-        refuse_revoked(socket, &before, &text)?;
-        let names = [format!("revision {}", before.revision), "yours".to_owned()];
-        console.print(&difference(&before.body, &text, [&names[0], &names[1]]))?;
+        let ReviewedEdit { document, review } = &edit;
+        review::show_warnings(socket, review, document, console)?;
+        refuse_revoked(socket, &before, document)?;
+        let title = format!("revision {}", before.report.revision);
+        console.print(&difference(&before.document.source, &document.source, [&title, "yours"]))?;
+        review::show_consequences(review, console);
 
         let step_counter = StepCounter::default();
         let report = run_plan::propose_steps(
             socket,
-            before.revision,
-            &before.body,
-            &text,
+            before.report.revision,
+            &before.document,
+            document,
             timeout,
             step_counter,
             console,
@@ -173,38 +173,40 @@ fn propose_edit(
         }
 
         // Another edit was committed first. Offer to merge the user's text with it.
-        let draft = Draft { base: &before, text: &text, name: "yours" };
+        let draft = Draft { base: &before, text: &document.source, name: "yours" };
         match rebase::offer(socket, &draft, mode, console)? {
-            Some((theirs, merged)) if merged == theirs.body => {
-                return conclude(unchanged(socket, &theirs, timeout)?, Format::Text, console);
+            Some((theirs, merged)) if merged.document.source == theirs.document.source => {
+                return conclude(
+                    unchanged(socket, &theirs.report, timeout)?,
+                    Format::Text,
+                    console,
+                );
             }
             Some((theirs, merged)) => {
+                edit = ReviewedEdit::of(&theirs.document, merged).map_err(invalid)?;
                 before = theirs;
-                text = merged;
             }
             None => return conclude(report, Format::Text, console),
         }
     }
 }
 
-/// Opens the editor repeatedly until the text is valid, and returns that text with the masked
-/// secrets restored. `before` is the committed cluster.yaml.
+/// Opens the editor repeatedly until the text is acceptable. `before` is the committed cluster.yaml,
+/// and `masked` is its text as the buffer has it.
 fn edited_text(
     buffer: &EditBuffer,
-    before: &str,
-    console: &mut Console<'_>,
-) -> Result<String, Failure> {
-    let mut previous_text = masks::masked(before);
+    masked: String,
+    before: &ClusterDocument,
+) -> Result<ReviewedEdit, Failure> {
+    let mut previous_text = masked;
     loop {
         open_editor(&buffer.file())?;
         let shown = input::read(&buffer.file())?;
         let text = unmarked(&shown);
 
-        let problem = match validate(before, &text) {
-            Ok(ValidText { stored_form, notes }) => {
-                notes.iter().for_each(|note| console.note(note));
-                return Ok(stored_form);
-            }
+        let edited = EditedDocument::of_text(before, &text, NAME);
+        let problem = match edited.and_then(|edited| ReviewedEdit::of(before, edited)) {
+            Ok(edit) => return Ok(edit),
             Err(problem) => problem,
         };
 
@@ -219,24 +221,16 @@ fn edited_text(
     }
 }
 
-/// An edited cluster.yaml that has passed validation.
-struct ValidText {
-    /// The text as it will be stored: masked secrets are restored, and every value has its
-    /// canonical spelling.
-    stored_form: String,
-    /// The warnings for the user.
-    notes: Vec<String>,
+/// An edited cluster.yaml that the review has not refused.
+struct ReviewedEdit {
+    document: ClusterDocument,
+    review: EditReview,
 }
 
-/// Validates the edited `text`. Secrets are masked in that text, so they are restored from
-/// `before`, the committed cluster.yaml.
-fn validate(before: &str, text: &str) -> Result<ValidText, ConfigError> {
-    let document = ClusterDocument::parse(text, NAME)?;
-    let notes = check(before, &document, text, NAME)?;
-
-    destination::refuse_moved_masks(text, before, NAME)?;
-    let stored_form = cluster::usual_spelling(&masks::restored(text, before), NAME)?;
-    Ok(ValidText { stored_form, notes })
+impl ReviewedEdit {
+    fn of(before: &ClusterDocument, edited: EditedDocument) -> Result<Self, ConfigError> {
+        Ok(Self { review: review::accepted(before, &edited)?, document: edited.document })
+    }
 }
 
 /// Returns `text` with the error message inserted above the line that it refers to.

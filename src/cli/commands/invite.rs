@@ -28,7 +28,8 @@ use crate::command::CommandGroup::{Control, Run};
 use crate::command::{
     Access, CommandSpec, EDITING, Flag, JSON, Operand, Parsed, action, option, spec, switch,
 };
-use crate::edit::propose::{CurrentDocument, conclude, edited};
+use crate::edit::current::CurrentDocument;
+use crate::edit::propose::{conclude, edited};
 use crate::terminal::console::{Console, Format, Outcome};
 
 /// The maximum validity period of an invitation: 30 days.
@@ -159,7 +160,7 @@ fn parse_role(args: &Args, word: &str) -> Result<MemberRole, UsageError> {
 /// Adds a new invitation to cluster.yaml, and prints its token once the edit is committed.
 fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<'_>) -> Outcome {
     let current = CurrentDocument::of(socket)?;
-    let token = generate_token(&current.config, options)?;
+    let token = generate_token(&current.document.config, options)?;
     let next = how_to_join(socket, options.role)?;
     let now = wall_seconds(Duration::ZERO);
 
@@ -179,7 +180,8 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
     let additions = invite.additions(names);
 
     let report = edited(socket, |current| {
-        let open = current.pending.invites.iter().filter(|invite| !invite.is_over(&now)).count();
+        let open =
+            current.document.pending.invites.iter().filter(|invite| !invite.is_over(&now)).count();
         if open + additions.len() > INVITES_MAX {
             let message = format!(
                 "{open} invitations are open, and the limit is {INVITES_MAX}: revoke one that is \
@@ -190,7 +192,7 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
 
         // Remove the expired invitations in the same edit. The first argument of `removals` is the
         // id of an additional invitation to revoke, and the empty id means none.
-        let removals = current.pending.removals("", &now).into_iter();
+        let removals = current.document.pending.removals("", &now).into_iter();
         Ok(removals.chain(additions.iter().cloned()).collect())
     })?;
     if report.outcome != EditVerdict::Committed {
@@ -251,7 +253,7 @@ fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Out
     let current = CurrentDocument::of(socket)?;
     let now = wall_seconds(Duration::ZERO);
 
-    for invite in &current.pending.invites {
+    for invite in &current.document.pending.invites {
         let Invite { id, role, until, name, address, is_manual, .. } = invite;
         let name = name.as_ref().map(ToString::to_string);
         if format == Format::Json {
@@ -278,7 +280,7 @@ fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Out
             .print(&format!("{id}  {who}, {}{manual}, {end} {until}\n", names::of_role(*role)))?;
     }
 
-    if current.pending.invites.is_empty() && format == Format::Text {
+    if current.document.pending.invites.is_empty() && format == Format::Text {
         console.note("no invitation is open");
     }
     Ok(Exit::Done)
@@ -293,8 +295,8 @@ fn revoke(socket: &ResolvedPath, id: InviteId, console: &mut Console<'_>) -> Out
     // is committed first. After the last call, `is_open` says whether the invitation existed.
     let mut is_open = true;
     let mut report = edited(socket, |current| {
-        is_open = current.pending.invites.iter().any(|invite| invite.id == id);
-        Ok(if is_open { current.pending.removals(&id, &now) } else { Vec::new() })
+        is_open = current.document.pending.invites.iter().any(|invite| invite.id == id);
+        Ok(if is_open { current.document.pending.removals(&id, &now) } else { Vec::new() })
     })?;
 
     if !is_open && report.outcome == EditVerdict::Unchanged {
@@ -319,8 +321,8 @@ fn approve(args: &mut Args) -> Parsed {
     let pin = fingerprint(args)?;
     action(move |paths, console| {
         let report = edited(&paths.socket, |current| {
-            let member = current.config.members.all().find(|member| member.pin == pin);
-            let awaiting_approval = current.pending.newcomers.iter().find(|newcomer| {
+            let member = current.document.config.members.all().find(|member| member.pin == pin);
+            let awaiting_approval = current.document.pending.newcomers.iter().find(|newcomer| {
                 !newcomer.is_approved && member.is_some_and(|member| member.id == newcomer.id)
             });
 

@@ -16,6 +16,7 @@ use crate::command::{
     Access, CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action,
     option, spec, switch,
 };
+use crate::edit::current::CurrentDocument;
 use crate::handover::{check_outcome, request_handover};
 use crate::node_name::{in_any_case, in_other_case};
 use crate::takeover::Takeover;
@@ -68,7 +69,8 @@ fn transfer(args: &mut Args) -> Parsed {
         // member's name differs only in letter case, retry with that name.
         if report.outcome == HandoverOutcome::Refused
             && let Some(typed) = wanted
-            && let Some(member) = in_other_case(&paths.socket, &typed)
+            && let Ok(current) = CurrentDocument::of(&paths.socket)
+            && let Some(member) = in_other_case(&current.document.config.members, &typed)
         {
             target = Some(member.to_string());
             let request = transfer_request(target.clone(), is_forced);

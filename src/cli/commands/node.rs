@@ -3,23 +3,23 @@
 
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_settings::address::with_default_port;
+use quorate_settings::names;
 use quorate_settings::node::PORT_DEFAULT;
-use quorate_settings::pending_members::{PendingMember, parse_pending_members};
+use quorate_settings::pending_members::PendingMember;
 use quorate_settings::suggest::nearest;
 use quorate_settings::yaml_edit::YamlValue;
-use quorate_settings::{cluster, names};
 use quorate_system::failure::Exit;
 use quorate_wire::control::{SCHEMA, StatusReport};
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, committed};
+use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Nodes;
 use crate::command::{
     CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, Parsed, WAIT, action, spec, switch,
 };
 use crate::edit::change::{Change, NewNode};
-use crate::input::invalid;
+use crate::edit::current::CurrentDocument;
 use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::Format;
 
@@ -97,25 +97,25 @@ fn list(args: &mut Args) -> Parsed {
     let format = args.format();
 
     action(move |paths, console| {
-        let document = committed(&paths.socket)?;
-        let config = cluster::parse_agreed(&document.body, "cluster.yaml").map_err(invalid)?;
+        let current = CurrentDocument::of(&paths.socket)?;
+        let config = &current.document.config;
         let status = client::status(&paths.socket, ANSWER_LIMIT)?;
-        let newcomers = parse_pending_members(&document.body).map_err(invalid)?.newcomers;
+        let newcomers = &current.document.pending.newcomers;
 
         let mut report = NodesReport {
             schema: SCHEMA,
-            revision: document.revision,
+            revision: current.report.revision,
             voters: config.members.voters().count(),
             need: config.members.majority(),
-            nodes: config.members.all().map(|member| node(member, &status, &newcomers)).collect(),
+            nodes: config.members.all().map(|member| node(member, &status, newcomers)).collect(),
         };
         selection.retain(&mut report.nodes, |node| &node.id)?;
 
         match format {
             Format::Json => console.print_json(&report)?,
-            Format::Text => console.print(&table(&report, &config))?,
+            Format::Text => console.print(&table(&report, config))?,
         }
-        selection.print_settings(&document.body, console)?;
+        selection.print_settings(&current.document.source, console)?;
         Ok(Exit::Done)
     })
 }

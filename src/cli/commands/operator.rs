@@ -10,7 +10,7 @@ use quorate_node::network::operator_client::new_key;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
 use quorate_settings::names;
-use quorate_settings::operators::{Operator, Permission, parse_operators};
+use quorate_settings::operators::{Operator, Permission};
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::atomic_file;
@@ -27,16 +27,11 @@ use crate::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, QUERYING, UNDECIDED, UNREACHABLE, action,
     option, spec, switch,
 };
-use crate::edit::propose::{CurrentDocument, conclude, edited};
+use crate::edit::current::CurrentDocument;
+use crate::edit::propose::{conclude, edited};
 use crate::query::selection::{SELECTING, Selection};
 use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Format};
-
-/// Parses the list of operators in the current cluster.yaml.
-pub fn operators(current: &CurrentDocument) -> Result<Vec<Operator>, Failure> {
-    parse_operators(&current.report.body)
-        .map_err(|problem| Failure::new(Exit::BadData, problem.to_string()))
-}
 
 /// Checks that it is safe to add an operator.
 ///
@@ -44,7 +39,7 @@ pub fn operators(current: &CurrentDocument) -> Result<Vec<Operator>, Failure> {
 /// does not know that section could then not become master (R44). So before the first operator is
 /// added, all voters must be known to run the same release as this node.
 fn check_releases(socket: &ResolvedPath) -> Result<(), Failure> {
-    if !operators(&CurrentDocument::of(socket)?)?.is_empty() {
+    if !CurrentDocument::of(socket)?.document.operators.is_empty() {
         return Ok(());
     }
 
@@ -102,14 +97,17 @@ fn add(args: &mut Args) -> Parsed {
         protect_output(console)?;
 
         let (private_key, pin) = new_key(&name);
-        let file =
-            KeyFile::new(name.clone(), private_key, &CurrentDocument::of(&paths.socket)?.config);
+        let file = KeyFile::new(
+            name.clone(),
+            private_key,
+            &CurrentDocument::of(&paths.socket)?.document.config,
+        );
 
         // The permission depends on the operator's existing entry in cluster.yaml, so the closure
         // chooses it. It is stored outside the closure so that the final message can show it.
         let mut permission = Permission::Read;
         let report = edited(&paths.socket, |current| {
-            let existing = operators(current)?.into_iter().find(|operator| operator.name == name);
+            let existing = current.document.operators.iter().find(|it| it.name == name).cloned();
             if existing.as_ref().is_some_and(Operator::has_key) {
                 let message = format!(
                     "operator {name} has a key already, which cannot be printed again: for a new one, \
@@ -187,7 +185,7 @@ fn list(args: &mut Args) -> Parsed {
 
     action(move |paths, console| {
         let current = CurrentDocument::of(&paths.socket)?;
-        let mut all = operators(&current)?;
+        let mut all = current.document.operators.clone();
         selection.retain(&mut all, |operator| operator.name.as_str())?;
 
         let width = all.iter().map(|operator| operator.name.as_str().len()).max().unwrap_or(0);
@@ -216,7 +214,7 @@ fn list(args: &mut Args) -> Parsed {
         if all.is_empty() && format == Format::Text {
             console.note("there are no operators: quorate operator add NAME issues a key");
         }
-        selection.print_settings(&current.report.body, console)?;
+        selection.print_settings(&current.document.source, console)?;
         Ok(Exit::Done)
     })
 }
@@ -237,7 +235,7 @@ fn remove(args: &mut Args) -> Parsed {
         // `index` is the operator's position in the list, or `None` if there is no such operator.
         let mut index = None;
         let mut report = edited(&paths.socket, |current| {
-            index = operators(current)?.iter().position(|operator| operator.name == name);
+            index = current.document.operators.iter().position(|operator| operator.name == name);
             Ok(match index {
                 Some(index) => vec![YamlEdit::RemoveItem("operators", index)],
                 None => Vec::new(),
@@ -267,7 +265,11 @@ fn update(_: &mut Args) -> Parsed {
         };
 
         let KeyFile { operator, private_key, .. } = read_key_file(&remote.key_file)?;
-        let file = KeyFile::new(operator, private_key, &CurrentDocument::of(&paths.socket)?.config);
+        let file = KeyFile::new(
+            operator,
+            private_key,
+            &CurrentDocument::of(&paths.socket)?.document.config,
+        );
 
         let shown = remote.key_file.display();
         // Resolve symbolic links, so that the key file is replaced and not a link to it.

@@ -14,34 +14,34 @@ mod impact;
 
 use std::time::Duration;
 
+use quorate_protocol::membership::Membership;
 use quorate_protocol::types::NodeId;
+use quorate_settings::ConfigError;
 use quorate_settings::address::{Address, with_default_port};
 use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::did_you_mean;
-use quorate_settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError, YamlValue, entries};
-use quorate_settings::{ConfigError, cluster, extension, yaml};
-use quorate_system::clock::{self, Stopwatch, pause};
+use quorate_settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, entries};
+use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{DocumentReport, EditReport, Request};
+use quorate_wire::control::{EditReport, Request};
 use quorate_wire::words::EditVerdict;
 
 use self::impact::CheckedChange;
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, ClientError, committed};
+use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::{Parsed, action};
+use crate::edit::current::CurrentDocument;
 use crate::edit::lock::EditLock;
-use crate::edit::propose::{
-    DECIDED_WITHIN, TRY_EVERY, check, conclude, is_moved, unchanged, warnings,
-};
-use crate::edit::{ended_overrides, overrides, run_plan};
+use crate::edit::propose::{DECIDED_WITHIN, TRY_EVERY, conclude, is_moved, unchanged};
+use crate::edit::review::{self, Unattended};
+use crate::edit::{overrides, run_plan};
 use crate::handover::end_hold_off;
 use crate::input::invalid;
 use crate::node_name::in_other_case;
-use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::console::{Console, Format};
 
-/// The file name that error messages use for the edited text.
-const NAME: &str = "cluster.yaml";
 /// The hint that is added to the error message if a node's new address cannot be committed because
 /// there is no master.
 const MORE_HINT: &str = "If more addresses have changed, give them here in the same way";
@@ -91,7 +91,8 @@ pub struct ChangeFlags {
     /// If the change makes the current master ineligible, transfer mastership to another node
     /// first.
     pub transfer: bool,
-    /// Propose the change even if it appears to leave the cluster without a quorum.
+    /// Propose the change even if it appears to leave the cluster without a quorum, and do not
+    /// ask before it removes a maintenance window.
     pub force: bool,
     /// How long to retry while the cluster cannot decide on the change, for example during an
     /// election.
@@ -112,12 +113,14 @@ impl ChangeFlags {
 }
 
 /// Applies `change` to the committed cluster.yaml, proposes the result, and prints the outcome.
+/// `current` is the revision that the caller has read. Returns cluster.yaml with the change.
 pub fn edit(
     socket: &ResolvedPath,
+    mut current: CurrentDocument,
     change: &Change,
     flags: ChangeFlags,
     console: &mut Console<'_>,
-) -> Outcome {
+) -> Result<ClusterDocument, Failure> {
     // `online` also ends the hold-off, the period after a step-down in which a node does not run
     // for election.
     if let Change::Online(id) = change
@@ -126,22 +129,24 @@ pub fn edit(
         end_hold_off(socket, id, console)?;
     }
 
-    let edits = yaml_edits::translate(socket, change)?;
+    let edits = yaml_edits::translate(socket, &current.document.config, change)?;
     let _lock = EditLock::take(socket, flags.timeout);
+    current.refresh(socket)?;
     let mut pending = PendingChange {
         socket,
         change,
         edits,
         flags,
         began: Stopwatch::start(),
-        before: committed(socket)?,
+        before: current,
         address_hint: None,
         unconfirmed: None,
     };
 
     loop {
         match pending.attempt(console)? {
-            Attempt::Finished(exit) => return Ok(exit),
+            Attempt::Finished(document) => return Ok(*document),
+            Attempt::Unchanged => return Ok(pending.before.document),
             Attempt::Retry(reason) => pending.prepare_retry(reason, console)?,
         }
     }
@@ -163,7 +168,7 @@ struct PendingChange<'a> {
     /// The time since the first attempt began.
     began: Stopwatch,
     /// The committed cluster.yaml from which the current attempt starts.
-    before: DocumentReport,
+    before: CurrentDocument,
     /// Set once `await_new_addresses` has sent a node's new address to the local daemon. The value
     /// is a sentence that tells the user so.
     address_hint: Option<String>,
@@ -173,8 +178,10 @@ struct PendingChange<'a> {
 
 /// The result of an attempt that has not failed.
 enum Attempt {
-    /// The outcome has been printed.
-    Finished(Exit),
+    /// The outcome has been printed. Holds the changed cluster.yaml.
+    Finished(Box<ClusterDocument>),
+    /// The change has no effect, and that has been printed.
+    Unchanged,
     Retry(RetryReason),
 }
 
@@ -199,7 +206,7 @@ impl PendingChange<'_> {
 
     /// Makes one attempt, based on the text in `self.before`.
     fn attempt(&mut self, console: &mut Console<'_>) -> Result<Attempt, Failure> {
-        let edited = match yaml_edit::write_with_effects(&self.before.body, &self.edits) {
+        let edited = match EditedDocument::of_keys(&self.before.document, &self.edits) {
             Ok(edited) => edited,
             Err(YamlEditError::Wrong(problem)) if self.flags.dry_run => {
                 return Err(invalid_change(self.change, problem));
@@ -213,16 +220,17 @@ impl PendingChange<'_> {
             }
             Err(error) => return Err(edit_failure(error)),
         };
-        if edited.text == self.before.body {
+        if edited.document.source == self.before.document.source {
             return self.confirm_no_effect(console);
         }
 
         let checked = self.check_consequences(&edited, console)?;
         if self.flags.dry_run {
-            run_plan::refuse_impossible(&self.before.body, &edited.text)?;
-            return checked.show(console).map(Attempt::Finished);
+            run_plan::refuse_impossible(&self.before.document, &edited.document)?;
+            checked.show(console);
+            return Ok(Attempt::Finished(Box::new(edited.document)));
         }
-        self.propose(&edited.text, &checked, console)
+        self.propose(edited.document, &checked, console)
     }
 
     /// Handles an edited cluster.yaml that is invalid because of `problem`. Normally this returns
@@ -258,33 +266,28 @@ impl PendingChange<'_> {
     /// copy is current before reporting that there is nothing to do.
     fn confirm_no_effect(&self, console: &mut Console<'_>) -> Result<Attempt, Failure> {
         let left = self.time_left();
-        let report = unchanged(self.socket, &self.before, left)?;
+        let report = unchanged(self.socket, &self.before.report, left)?;
         if is_moved(&report) && !left.is_zero() {
             return Ok(Attempt::Retry(RetryReason::CopyOutdated));
         }
 
-        let report = nothing_to_do(self.change, &self.before.body, report);
-        conclude(report, self.flags.format, console).map(Attempt::Finished)
+        let report = nothing_to_do(self.change, &self.before.document, report);
+        conclude(report, self.flags.format, console).map(|_| Attempt::Unchanged)
     }
 
-    /// Checks the edited text, and shows the user its consequences.
+    /// Reviews the edit, and shows the user its consequences.
     fn check_consequences(
         &self,
-        edited: &EditedText,
+        edited: &EditedDocument,
         console: &mut Console<'_>,
     ) -> Result<CheckedChange, Failure> {
-        let old = &self.before.body;
-        let new = &edited.text;
-        if let Some(warning) = extension::new_warning(old, new, clock::wall_ms()) {
-            return Err(Failure::new(Exit::BadData, format!("nothing was changed: {warning}")));
-        }
+        let old = &self.before.document;
+        let new = &edited.document;
+        let review = review::accepted(old, edited).map_err(|it| invalid_change(self.change, it))?;
 
-        show_warnings(old, new, console).map_err(|it| invalid_change(self.change, it))?;
-        let checked =
-            CheckedChange::check_impact(self.socket, &self.before, new, self.flags, console)?;
-        for effect in &edited.effects {
-            console.note(&format!("note: {effect}"));
-        }
+        review::show_warnings(self.socket, &review, new, console)?;
+        let checked = CheckedChange::check_impact(self.socket, old, new, self.flags, console)?;
+        review::show_consequences(&review, console);
 
         // These commands set a new override in place of the old one, so the user is warned if the
         // old one lasted longer. Other commands end an override only when asked to.
@@ -292,15 +295,21 @@ impl PendingChange<'_> {
             self.change,
             Change::MaintenanceOn(_) | Change::Suspend(_) | Change::Standby(..)
         ) {
-            ended_overrides::warn(old, new, console)?;
+            review::show_ended_overrides(&review, console);
+        }
+
+        if !self.flags.dry_run && !self.flags.force {
+            let is_removal = matches!(self.edits[..], [YamlEdit::RemoveEntry(..)]);
+            let unattended = if is_removal { Unattended::Proceed } else { Unattended::Refuse };
+            review::confirm_lost_windows(&review, unattended, console)?;
         }
         Ok(checked)
     }
 
-    /// Proposes `text`, and decides whether the master's answer is final.
+    /// Proposes `new`, and decides whether the master's answer is final.
     fn propose(
         &mut self,
-        text: &str,
+        new: ClusterDocument,
         checked: &CheckedChange,
         console: &mut Console<'_>,
     ) -> Result<Attempt, Failure> {
@@ -313,9 +322,9 @@ impl PendingChange<'_> {
             if self.unconfirmed.is_some() { self.time_left() } else { self.flags.timeout };
         let report = run_plan::propose_steps(
             self.socket,
-            self.before.revision,
-            &self.before.body,
-            text,
+            self.before.report.revision,
+            &self.before.document,
+            &new,
             timeout,
             counted,
             console,
@@ -333,7 +342,7 @@ impl PendingChange<'_> {
         }
 
         let report = final_report(report, self.unconfirmed.take(), hint);
-        conclude(report, self.flags.format, console).map(Attempt::Finished)
+        conclude(report, self.flags.format, console).map(|_| Attempt::Finished(Box::new(new)))
     }
 
     /// Prepares the next attempt by fetching the latest committed cluster.yaml. Pauses briefly
@@ -352,9 +361,9 @@ impl PendingChange<'_> {
             pause(self.time_left().min(TRY_EVERY));
         }
 
-        self.before = committed(self.socket)?;
+        self.before.refresh(self.socket)?;
         if reason == RetryReason::Overtaken {
-            let revision = self.before.revision;
+            let revision = self.before.report.revision;
             console.note(&format!(
                 "another edit was committed first: repeating this one on revision {revision}"
             ));
@@ -369,11 +378,13 @@ impl Change {
     pub(crate) fn into_action(mut self, args: &mut Args) -> Parsed {
         let flags = ChangeFlags::parse(args)?;
         action(move |paths, console| {
-            self.correct_case(&paths.socket, console);
-            self.keep_port(&paths.socket)?;
-            let outcome = edit(&paths.socket, &self, flags, console)?;
+            let current = CurrentDocument::of(&paths.socket)?;
+            let members = &current.document.config.members;
+            self.correct_case(members, console);
+            self.keep_port(members);
+            edit(&paths.socket, current, &self, flags, console)?;
 
-            let is_applied = outcome == Exit::Done && !flags.dry_run;
+            let is_applied = !flags.dry_run;
             if is_applied && matches!(self, Self::MaintenanceOn(None)) {
                 console.note("failover is off without a time limit, until quorate maintenance off");
             }
@@ -381,7 +392,7 @@ impl Change {
                 return overrides::await_stop(&paths.socket, console);
             }
 
-            Ok(outcome)
+            Ok(Exit::Done)
         })
     }
 
@@ -407,19 +418,19 @@ impl Change {
     ///
     /// For a removal, the user only gets a hint. Suppose that there are nodes `a` and `A`, and
     /// `node remove a` is run twice. If the name were corrected, the second run would remove `A`.
-    fn correct_case(&mut self, socket: &ResolvedPath, console: &mut Console<'_>) {
+    fn correct_case(&mut self, members: &Membership, console: &mut Console<'_>) {
         match self {
             Self::Promote(id)
             | Self::Demote(id)
             | Self::Set(id, _)
             | Self::Standby(id, _)
             | Self::Online(id) => {
-                if let Some(member) = in_other_case(socket, id) {
+                if let Some(member) = in_other_case(members, id) {
                     *id = member;
                 }
             }
             Self::Remove(id) => {
-                if let Some(member) = in_other_case(socket, id) {
+                if let Some(member) = in_other_case(members, id) {
                     console
                         .note(&format!("note: to remove `{member}`, type its name in that case"));
                 }
@@ -433,23 +444,21 @@ impl Change {
     }
 
     /// If this change sets a node's address without a port, appends the node's current port.
-    fn keep_port(&mut self, socket: &ResolvedPath) -> Result<(), Failure> {
-        let Self::Set(id, keys) = self else { return Ok(()) };
+    fn keep_port(&mut self, members: &Membership) {
+        let Self::Set(id, keys) = self else { return };
         let address = keys.iter_mut().find(|(key, _)| *key == "address");
-        let Some((_, Some(YamlValue::Text(new)))) = address else { return Ok(()) };
+        let Some((_, Some(YamlValue::Text(new)))) = address else { return };
 
         // `Address::parse` requires a port. If it succeeds, there is no port to add.
         if Address::parse(new).is_ok() {
-            return Ok(());
+            return;
         }
 
-        let config = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?;
-        let member = config.members.all().find(|member| member.id == *id);
+        let member = members.all().find(|member| member.id == *id);
         let old = member.map(|member| member.address.to_string());
         if let Some(Ok(old)) = old.as_deref().map(Address::parse) {
             *new = with_default_port(new, old.port);
         }
-        Ok(())
     }
 }
 
@@ -479,9 +488,13 @@ fn final_report(
     report
 }
 
-/// If `change` removes an entry that cluster.yaml (`body`) does not contain, replaces the message
+/// If `change` removes an entry that cluster.yaml (`document`) does not contain, replaces the message
 /// of `report` with one that names the missing entry.
-fn nothing_to_do(change: &Change, body: &str, mut report: EditReport) -> EditReport {
+fn nothing_to_do(
+    change: &Change,
+    document: &ClusterDocument,
+    mut report: EditReport,
+) -> EditReport {
     if report.outcome != EditVerdict::Unchanged {
         return report;
     }
@@ -492,14 +505,9 @@ fn nothing_to_do(change: &Change, body: &str, mut report: EditReport) -> EditRep
         && let Some(YamlEdit::RemoveEntry(list, name)) = edits.first()
     {
         // Suggest the entry with the most similar name.
-        let suggestion = match yaml::read(body, NAME) {
-            Ok(tree) => {
-                let known: Vec<_> =
-                    entries::named(&tree, list).iter().map(|(name, _)| *name).collect();
-                did_you_mean(name, &known)
-            }
-            Err(_) => String::new(),
-        };
+        let named = entries::named(document.source.tree(), list);
+        let known: Vec<_> = named.iter().map(|(name, _)| *name).collect();
+        let suggestion = did_you_mean(name, &known);
         report.message = format!("there is no {name} among the {list}: nothing to do{suggestion}");
     } else if let Change::Entries(edits) = change
         && let Some(YamlEdit::RemoveEqual(list, _)) = edits.first()
@@ -550,19 +558,6 @@ fn send_address_to_daemon(
          as there is a master, it updates cluster.yaml"
     ));
     Ok(Some(hint))
-}
-
-/// Validates the new `text`, and prints those of its warnings that did not already apply to the old
-/// text, `before`.
-fn show_warnings(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), ConfigError> {
-    let notes = check(before, &ClusterDocument::parse(text, NAME)?, text, NAME)?;
-    let old_warnings =
-        ClusterDocument::parse(before, NAME).map(|it| warnings(&it)).unwrap_or_default();
-
-    for note in notes.iter().filter(|note| !old_warnings.contains(note)) {
-        console.note(note);
-    }
-    Ok(())
 }
 
 /// Returns the error for a change that would make cluster.yaml invalid.

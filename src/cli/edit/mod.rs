@@ -2,6 +2,7 @@
 //! with concurrent edits, and proposes it to the master.
 
 pub mod change;
+pub mod current;
 pub(crate) mod ended_overrides;
 pub(crate) mod lock;
 pub mod merge;
@@ -9,5 +10,6 @@ pub mod overrides;
 pub mod plan;
 pub mod propose;
 pub mod rebase;
+pub mod review;
 pub(crate) mod readmission;
 pub(crate) mod run_plan;

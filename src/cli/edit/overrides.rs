@@ -4,10 +4,9 @@
 
 use std::time::Duration;
 
-use quorate_protocol::membership::Override;
+use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::status::Suspension;
 use quorate_protocol::types::NodeId;
-use quorate_settings::cluster;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::YamlValue;
 use quorate_system::clock::{self, Stopwatch, pause};
@@ -17,8 +16,7 @@ use quorate_wire::control::StatusReport;
 use quorate_wire::words::Word;
 use rustix::process::getuid;
 
-use crate::client::{self, ANSWER_LIMIT, committed};
-use crate::input::invalid;
+use crate::client::{self, ANSWER_LIMIT};
 use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Outcome};
 
@@ -41,12 +39,11 @@ const STOPPED_WITHIN: Duration = Duration::from_secs(60);
 /// `stops`.
 pub(super) fn entry(
     socket: &ResolvedPath,
+    config: &ClusterConfig,
     node: Option<&NodeId>,
     span: Option<Duration>,
     stops: bool,
 ) -> Result<Option<YamlValue>, Failure> {
-    let document = committed(socket)?;
-    let config = cluster::parse_agreed(&document.body, "cluster.yaml").map_err(invalid)?;
     let present = match node {
         Some(id) => config.members.find(id).and_then(|member| member.standby.as_ref()),
         None => config.maintenance.as_ref(),

@@ -6,11 +6,10 @@
 
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
-use quorate_settings::{cluster, names};
-
-/// The file name that error messages use.
-const FILE: &str = "cluster.yaml";
+use quorate_settings::{YamlText, names};
 
 /// One edit within a change of cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,16 +20,23 @@ pub struct Step {
     pub body: String,
 }
 
+impl Step {
+    /// Returns the step that makes all changes towards `after` at once.
+    pub(crate) fn whole(after: &ClusterDocument) -> Self {
+        Self { title: "cluster.yaml is updated".to_owned(), body: after.text().to_owned() }
+    }
+}
+
 /// Returns the steps that turn the text `before` into the text `after`. Each change to the set of
 /// voters gets its own step. The last step also contains all other changes.
 ///
 /// # Errors
-/// Fails if either text is invalid, or if the text for an intermediate step cannot be generated.
-pub fn steps(before: &str, after: &str) -> Result<Vec<Step>, YamlEditError> {
-    let read = |body: &str| cluster::parse_agreed(body, FILE).map_err(YamlEditError::Wrong);
-    let old = read(before)?.members;
-    let new = read(after)?.members;
-    let moves = Moves::between(&old, &new);
+/// Fails if the text for an intermediate step cannot be generated.
+pub fn steps(
+    before: &ClusterDocument,
+    after: &ClusterDocument,
+) -> Result<Vec<Step>, YamlEditError> {
+    let moves = Moves::between(&before.config.members, &after.config.members);
 
     let removals_first = [&moves.leave, &moves.enter, &moves.promote, &moves.renew];
     let additions_first = [&moves.enter, &moves.promote, &moves.leave, &moves.renew];
@@ -162,7 +168,7 @@ impl Move {
 
     /// Returns the YAML edits that make this membership change in the text `before`. The entries of
     /// new nodes are copied from `after`, the final text.
-    fn edits(&self, before: &str, after: &str) -> Result<Vec<YamlEdit>, YamlEditError> {
+    fn edits(&self, before: &YamlText, after: &YamlText) -> Result<Vec<YamlEdit>, YamlEditError> {
         let role = |id: &NodeId, role: MemberRole| {
             YamlEdit::of_node(id, "role", Some(YamlValue::Word(names::of_role(role).to_owned())))
         };
@@ -207,23 +213,24 @@ fn identity_edits(member: &Member) -> Vec<YamlEdit> {
 
 /// Returns one step for each of the `moves`, in the given order. The last step always produces the
 /// text `after`.
-fn steps_for(before: &str, after: &str, moves: &[&Vec<Move>]) -> Result<Vec<Step>, YamlEditError> {
-    let mut steps = Vec::new();
-    let mut body = before.to_owned();
+fn steps_for(
+    before: &ClusterDocument,
+    after: &ClusterDocument,
+    moves: &[&Vec<Move>],
+) -> Result<Vec<Step>, YamlEditError> {
     let moves: Vec<&Move> = moves.iter().copied().flatten().collect();
+    let Some((last, earlier)) = moves.split_last() else { return Ok(vec![Step::whole(after)]) };
 
-    for (index, next_move) in moves.iter().enumerate() {
-        let is_last = index + 1 == moves.len();
-        body = if is_last {
-            after.to_owned()
-        } else {
-            yaml_edit::write(&body, &next_move.edits(&body, after)?)?
-        };
-        steps.push(Step { title: next_move.title(), body: body.clone() });
+    let mut steps = Vec::new();
+    let mut previous = None;
+    for next_move in earlier {
+        let document = previous.as_ref().unwrap_or(before);
+        let edits = next_move.edits(&document.source, &after.source)?;
+        let next = EditedDocument::of_keys(document, &edits)?.document;
+        steps.push(Step { title: next_move.title(), body: next.text().to_owned() });
+        previous = Some(next);
     }
 
-    if steps.is_empty() {
-        steps.push(Step { title: "cluster.yaml is updated".to_owned(), body: after.to_owned() });
-    }
+    steps.push(Step { title: last.title(), ..Step::whole(after) });
     Ok(steps)
 }

@@ -6,17 +6,16 @@
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
-use quorate_settings::cluster;
+use quorate_settings::YamlText;
 use quorate_settings::destination::refuse_merged_secrets;
-use quorate_settings::masks::masked_beside;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Failure;
-use quorate_wire::control::DocumentReport;
 
 use crate::client::committed;
+use crate::edit::current::CurrentDocument;
 use crate::edit::merge::{merge, shown};
-use crate::edit::propose::with_unix_line_ends;
 use crate::terminal::console::Console;
 use crate::terminal::diff::difference;
 
@@ -36,11 +35,10 @@ pub(crate) enum RebaseMode {
 }
 
 /// The user's edited version of cluster.yaml.
-#[derive(Debug)]
 pub(crate) struct Draft<'a> {
     /// The revision that the user started from.
-    pub(crate) base: &'a DocumentReport,
-    pub(crate) text: &'a str,
+    pub(crate) base: &'a CurrentDocument,
+    pub(crate) text: &'a YamlText,
     /// The name that messages use for `text`, such as its file name.
     pub(crate) name: &'a str,
 }
@@ -54,20 +52,21 @@ pub(crate) fn offer(
     draft: &Draft<'_>,
     mode: RebaseMode,
     console: &mut Console<'_>,
-) -> Result<Option<(DocumentReport, String)>, Failure> {
+) -> Result<Option<(CurrentDocument, EditedDocument)>, Failure> {
     let Draft { base, text, name } = *draft;
-    let theirs = await_newer_revision(socket, base.revision)?;
+    let theirs = await_newer_revision(socket, base.report.revision)?;
     show_theirs(base, &theirs, console);
 
-    let title = format!("revision {}", base.revision);
-    let mine = difference(&base.body, text, [&title, name]);
+    let title = format!("revision {}", base.report.revision);
+    let original = &base.document.source;
+    let mine = difference(original, text, [&title, name]);
     console.note(&format!("Your change:\n{}", mine.trim_end()));
 
-    let Ok(merged) = merge(&base.body, &theirs.body, text) else {
+    let Ok(merged) = merge(original.text(), &theirs.report.body, text.text()) else {
         // Merge again with the secrets masked, so that the printed conflicts do not reveal any.
-        let masked_base = masked_beside(&base.body, &base.body, "");
-        let masked_theirs = masked_beside(&theirs.body, &base.body, "-theirs");
-        let masked_mine = masked_beside(text, &base.body, "-yours");
+        let masked_base = original.masked_beside(original, "");
+        let masked_theirs = theirs.document.source.masked_beside(original, "-theirs");
+        let masked_mine = text.masked_beside(original, "-yours");
         let conflicts = merge(&masked_base, &masked_theirs, &masked_mine).err().unwrap_or_default();
         console.note(shown(&conflicts).trim_end());
         return Ok(None);
@@ -76,18 +75,22 @@ pub(crate) fn offer(
     // Check that the merged text is valid, and that it does not send a secret to the wrong host.
     // That would happen if one edit changes a host while the other adds a secret that is meant for
     // the old host.
-    let sides = [&theirs.body, text];
-    if let Err(problem) =
-        cluster::parse(&merged, name).and_then(|_| refuse_merged_secrets(&merged, sides, name))
-    {
-        console.note(&format!(
-            "No line was changed by both edits, but the merged cluster.yaml is not valid: \
-             {problem}"
-        ));
-        return Ok(None);
-    }
+    let checked = EditedDocument::of_text(&theirs.document, &merged, name).and_then(|merged| {
+        refuse_merged_secrets(&merged.document.source, [&theirs.document.source, text], name)?;
+        Ok(merged)
+    });
+    let merged = match checked {
+        Ok(merged) => merged,
+        Err(problem) => {
+            console.note(&format!(
+                "No line was changed by both edits, but the merged cluster.yaml is not valid: \
+                 {problem}"
+            ));
+            return Ok(None);
+        }
+    };
 
-    let revision = theirs.revision;
+    let revision = theirs.report.revision;
     console.note("No line was changed by both edits.");
     let is_wanted = match mode {
         RebaseMode::Given => true,
@@ -99,7 +102,7 @@ pub(crate) fn offer(
             console.note(&format!(
                 "To apply your change on top of revision {revision}: quorate apply FILE --revision \
                  {} --rebase",
-                base.revision
+                base.report.revision
             ));
             false
         }
@@ -109,10 +112,10 @@ pub(crate) fn offer(
 }
 
 /// Prints the diff from `base` to `theirs`, and the author of the latest edit.
-fn show_theirs(base: &DocumentReport, theirs: &DocumentReport, console: &mut Console<'_>) {
-    let names = [base, theirs].map(|document| format!("revision {}", document.revision));
-    let diff = difference(&base.body, &theirs.body, [&names[0], &names[1]]);
-    let authorship = match &theirs.author {
+fn show_theirs(base: &CurrentDocument, theirs: &CurrentDocument, console: &mut Console<'_>) {
+    let names = [base, theirs].map(|document| format!("revision {}", document.report.revision));
+    let diff = difference(&base.document.source, &theirs.document.source, [&names[0], &names[1]]);
+    let authorship = match &theirs.report.author {
         Some(author) => format!("last edit by {author}"),
         None => "author unknown".to_owned(),
     };
@@ -127,13 +130,13 @@ fn show_theirs(base: &DocumentReport, theirs: &DocumentReport, console: &mut Con
 pub(crate) fn await_newer_revision(
     socket: &ResolvedPath,
     revision: u64,
-) -> Result<DocumentReport, Failure> {
+) -> Result<CurrentDocument, Failure> {
     let asked = Stopwatch::start();
     loop {
-        let latest = with_unix_line_ends(committed(socket)?);
+        let latest = committed(socket)?;
         let left = asked.left_of(ARRIVES_WITHIN);
         if latest.revision > revision || left.is_zero() {
-            return Ok(latest);
+            return CurrentDocument::parse(latest);
         }
         pause(left.min(POLL_EVERY));
     }

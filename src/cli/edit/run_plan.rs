@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_settings::cluster;
+use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::YamlEditError;
 use quorate_system::clock::pause;
@@ -16,7 +16,6 @@ use quorate_wire::words::EditVerdict;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};
 use crate::edit::propose::{TRY_EVERY, awaits_lease, propose};
-use crate::input::invalid;
 use crate::terminal::console::Console;
 
 /// The number of steps that a command has already completed. Progress messages number the remaining
@@ -33,8 +32,8 @@ pub(crate) struct StepCounter {
 pub(crate) fn propose_steps(
     socket: &ResolvedPath,
     mut revision: u64,
-    before: &str,
-    after: &str,
+    before: &ClusterDocument,
+    after: &ClusterDocument,
     timeout: Duration,
     counted: StepCounter,
     console: &mut Console<'_>,
@@ -44,7 +43,7 @@ pub(crate) fn propose_steps(
         // If no plan can be made, propose the text in one step. The master's rejection then
         // explains the problem.
         Err(YamlEditError::ByHand(_) | YamlEditError::Wrong(_) | YamlEditError::Absent(_)) => {
-            vec![Step { title: "cluster.yaml is updated".to_owned(), body: after.to_owned() }]
+            vec![Step::whole(after)]
         }
     };
 
@@ -115,10 +114,12 @@ fn propose_step(
 
 /// Fails if `after` changes the cluster's identity or lowers its term, which no master would
 /// accept. A dry run calls this to fail in the same way as the real edit.
-pub(crate) fn refuse_impossible(before: &str, after: &str) -> Result<(), Failure> {
-    let config = |text| cluster::parse_agreed(text, "cluster.yaml").map_err(invalid);
+pub(crate) fn refuse_impossible(
+    before: &ClusterDocument,
+    after: &ClusterDocument,
+) -> Result<(), Failure> {
     let refusal = |why| Failure::new(Exit::No, format!("nothing was changed: {why}"));
-    config(before)?.check_identity(&config(after)?).map_err(refusal)
+    before.config.check_identity(&after.config).map_err(refusal)
 }
 
 /// Formats the step `titles` as a numbered list. Returns `None` if there are fewer than two.
@@ -136,17 +137,17 @@ pub(crate) fn listed(titles: &[String]) -> Option<String> {
 
 /// Formats the steps from `before` to `after` as a numbered list. Returns `None` if there is only
 /// one step, or if no plan can be made.
-pub(crate) fn shown(before: &str, after: &str) -> Option<String> {
+pub(crate) fn shown(before: &ClusterDocument, after: &ClusterDocument) -> Option<String> {
     let steps = plan::steps(before, after).ok()?;
     listed(&steps.into_iter().map(|step| step.title).collect::<Vec<_>>())
 }
 
 /// Fails if the current master would not be eligible under the text `after`. Without this check,
 /// the change would be rejected only after some of its steps were committed.
-fn refuse_ineligible_master(socket: &ResolvedPath, after: &str) -> Result<(), Failure> {
+fn refuse_ineligible_master(socket: &ResolvedPath, after: &ClusterDocument) -> Result<(), Failure> {
     let status = client::status(socket, ANSWER_LIMIT)?;
     let Some(master) = status.master else { return Ok(()) };
-    let members = cluster::parse_agreed(after, "cluster.yaml").map_err(invalid)?.members;
+    let members = &after.config.members;
     if members.all().any(|member| member.id.as_str() == master.id && member.may_lead()) {
         return Ok(());
     }

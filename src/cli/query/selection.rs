@@ -1,16 +1,15 @@
 //! Code shared by the `list [NAME]` and `show NAME` subcommands, such as `node list` and `check
 //! show`. Both print the same report. In text output, `show` also prints the entry's settings.
 
-use quorate_settings::masks;
+use quorate_settings::YamlText;
 use quorate_settings::spans::Step;
 use quorate_settings::suggest::{did_you_mean, meant};
-use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::YamlValue;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::{Args, UsageError};
 use crate::command::{DENIED, NO_ANSWER, OUTPUT_FAILED, UNREACHABLE};
-use crate::input::invalid;
 use crate::terminal::console::{Console, Format};
 
 /// The exit codes of the `list` and `show` commands, for their help pages.
@@ -87,10 +86,14 @@ impl Selection {
 
     /// For `show`, prints the selected entry's settings from `body`, the text of cluster.yaml.
     /// Secrets are masked.
-    pub fn print_settings(&self, body: &str, console: &mut Console<'_>) -> Result<(), Failure> {
+    pub fn print_settings(
+        &self,
+        body: &YamlText,
+        console: &mut Console<'_>,
+    ) -> Result<(), Failure> {
         let Some(name) = self.detailed() else { return Ok(()) };
-        let tree = yaml::read(&masks::masked(body), "cluster.yaml").map_err(invalid)?;
-        let Some(YamlValue::Table(keys)) = self.entry(&tree, name) else {
+        let entry = body.masked().and_then(|masked| self.entry(masked.tree(), name));
+        let Some(YamlValue::Table(keys)) = entry else {
             console.note(&format!("for the settings of {name}, see quorate show"));
             return Ok(());
         };

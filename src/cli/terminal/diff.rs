@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use quorate_settings::masks;
+use quorate_settings::{YamlText, masks};
 
 /// The number of context lines before and after a change.
 const CONTEXT_LINES: usize = 2;
@@ -32,9 +32,9 @@ impl DiffLine<'_> {
 
 /// Returns the diff between two versions of cluster.yaml, with secrets masked. `names` are the
 /// labels of `old` and `new` in the header. The result is empty if nothing has changed.
-pub fn difference(old: &str, new: &str, names: [&str; 2]) -> String {
-    let masked_old = masks::masked(old);
-    let masked_new = masks::masked_beside(new, old, CHANGED_SECRET_SUFFIX);
+pub fn difference(old: &YamlText, new: &YamlText, names: [&str; 2]) -> String {
+    let masked_old = old.masked_beside(old, "");
+    let masked_new = new.masked_beside(old, CHANGED_SECRET_SUFFIX);
     unmasked_difference(&masked_old, &masked_new, names)
 }
 

@@ -4,6 +4,7 @@
 use quorate_cli::edit::plan::{describe_quorum_change, steps};
 use quorate_protocol::membership::{Member, Membership};
 use quorate_settings::cluster;
+use test_common::documents::stored;
 
 use test_common::generated::assert_snapshot_of_cases;
 
@@ -41,7 +42,7 @@ fn members(body: &str) -> Membership {
 /// Returns the titles of the steps from `before` to `after`, one per line. Asserts that each step
 /// adds or removes at most one voter.
 fn titles(before: &str, after: &str) -> String {
-    let steps = steps(before, after).unwrap();
+    let steps = steps(&stored(before), &stored(after)).unwrap();
 
     let mut current = before.to_owned();
     for step in &steps {
@@ -88,7 +89,7 @@ fn a_new_node_joins_as_an_observer_and_gets_its_vote_before_others_leave() {
     let cases = [plan("a b c", "a b d e:witness"), plan("a b c", "a b:observer d")];
     assert_snapshot_of_cases("plan/newcomers", cases);
 
-    let steps = steps(&document("a b c"), &document("a b d e:witness")).unwrap();
+    let steps = steps(&stored(&document("a b c")), &stored(&document("a b d e:witness"))).unwrap();
     assert!(steps.iter().all(|step| step.body.contains("nodes:   # here")));
 }
 

@@ -51,6 +51,10 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     }
 
     for (endpoint, alerts) in &endpoints {
+        if conversion.skips_check(endpoint.text("name")) {
+            continue;
+        }
+
         let ids: Vec<_> =
             deliverable(alerts, providers).iter().map(|alert| alert.contact_id()).collect();
         // Each entry of `notify` is a prefix and a contact id. The empty prefix means that the

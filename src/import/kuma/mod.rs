@@ -248,7 +248,7 @@ fn add_checks(
     let mut names = Vec::new();
     let mut certificates = Vec::new();
     for (place, monitor) in tables.monitors.rows.iter().enumerate() {
-        if monitor.text("type") == "group" {
+        if monitor.text("type") == "group" || conversion.skips_check(monitor.text("name")) {
             continue;
         }
 

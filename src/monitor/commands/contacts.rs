@@ -1,10 +1,9 @@
 //! The commands `quorate contact list` and `quorate contact show`.
 
 use quorate_cli::args::Args;
-use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use quorate_cli::input::invalid;
+use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::query::selection::{SELECTING, Selection};
 use quorate_cli::terminal::console::Format;
 use quorate_cli::terminal::style::{Style, Tone};
@@ -63,10 +62,10 @@ fn list(args: &mut Args) -> Parsed {
     let format = args.format();
 
     action(move |paths, console| {
-        let body = committed(&paths.socket)?.body;
-        let settings = settings::parse(&body).map_err(invalid)?;
-        let defaults = review::default_contacts(&body);
-        let mut contacts = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
+        let document = CurrentDocument::of(&paths.socket)?.document;
+        let settings = settings::of(&document);
+        let defaults = review::default_contacts(document.source.tree());
+        let mut contacts = settings.map_or_else(Vec::new, |settings| reports(settings, &defaults));
         selection.retain(&mut contacts, |contact| &contact.name)?;
 
         match format {
@@ -79,7 +78,7 @@ fn list(args: &mut Args) -> Parsed {
             }
         }
 
-        selection.print_settings(&body, console)?;
+        selection.print_settings(&document.source, console)?;
         Ok(Exit::Done)
     })
 }

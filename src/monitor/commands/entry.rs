@@ -15,16 +15,17 @@
 //! changed page.
 
 use quorate_cli::args::{Args, UsageError};
-use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
     CommandSpec, DENIED, DRY_RUN, Flag, INVALID_EDIT, JSON, Operand, Parsed, REJECTED, UNDECIDED,
     UNREACHABLE, WAIT, action, spec, switch,
 };
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
-use quorate_cli::input::invalid;
+use quorate_cli::edit::current::CurrentDocument;
+use quorate_cli::edit::review::FORCE;
 use quorate_cli::terminal::console::Console;
 use quorate_settings::keys::Mapping;
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_settings::{assignment, spelling};
 use quorate_system::failure::{Exit, Failure};
@@ -108,10 +109,18 @@ const NO_DEFAULT: Flag = switch("no-default", "alert it only about checks that n
 const REPLACE: Flag = switch("replace", "replace an entry of this name that has another kind");
 
 const EXITS: &[(u8, &str)] = &[REJECTED, INVALID_EDIT, UNREACHABLE, UNDECIDED, DENIED];
+const CHECK_EXITS: &[(u8, &str)] = &[
+    REJECTED,
+    INVALID_EDIT,
+    UNREACHABLE,
+    UNDECIDED,
+    DENIED,
+    (107, "it would remove a maintenance window; see --force"),
+];
 
 pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
-    flags: &[REPLACE, NO_PROBE, DRY_RUN, WAIT, JSON],
+    flags: &[REPLACE, NO_PROBE, FORCE, DRY_RUN, WAIT, JSON],
     about: "Writes the check into cluster.yaml, in place of one of the same name and kind.\n\
          One KEY is its kind: http=URL, tcp=HOST:PORT, ping=HOST, tls=HOST, dns=NAME,\n\
          udp=HOST:PORT, domain=NAME, command='PROGRAM ARGUMENT', process=NAME,\n\
@@ -123,7 +132,7 @@ pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
          probes the check from all nodes and shows the results. It refuses a URL that\n\
          redirects to another host, unless the check has expect= or redirects=. Other\n\
          results do not change the exit code.",
-    exits: EXITS,
+    exits: CHECK_EXITS,
     examples: "quorate check add shop https://shop.example.net/health expect=ok\n\
                quorate check add db tcp=10.0.0.5:5432 every=10s group=Storage public=true\n\
                quorate check add backup beat=26h notify=ops,phone",
@@ -132,11 +141,11 @@ pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
 
 pub(crate) const CHECK_SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
-    flags: &[NO_PROBE, DRY_RUN, WAIT, JSON],
+    flags: &[NO_PROBE, FORCE, DRY_RUN, WAIT, JSON],
     about: "Changes these keys, written as for `quorate check add`, and keeps the others.\n\
             KEY= removes a key. name=NEW renames the check, which keeps its history.\n\
             Then it probes the check, as `quorate check add` does.",
-    exits: EXITS,
+    exits: CHECK_EXITS,
     examples: "quorate check set shop every=1m\n\
                quorate check set shop name=store",
     ..spec("check set", Monitor, "change keys of a check", parse)
@@ -162,11 +171,11 @@ pub(crate) const CHECK_RESUME: CommandSpec = CommandSpec {
 
 pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK"),
-    flags: &[DRY_RUN, WAIT, JSON],
+    flags: &[FORCE, DRY_RUN, WAIT, JSON],
     about: "An open incident of the check ends. The check is also removed from `needs`,\n\
             `uplink` and maintenance windows. A window that covers nothing else is\n\
-            removed. If the check returns within 30 days, with its name and its target,\n\
-            it has its history again.",
+            removed, in a terminal after a question. If the check returns within 30 days,\n\
+            with its name and its target, it has its history again.",
     exits: EXITS,
     examples: "quorate check remove shop",
     ..spec("check remove", Monitor, "remove a check", parse)
@@ -251,31 +260,29 @@ fn parse(args: &mut Args) -> Parsed {
     let flags = ChangeFlags::parse(args)?;
 
     action(move |paths, console| {
-        let body = committed(&paths.socket)?.body;
-        let settings = settings::parse(&body).map_err(invalid)?;
-        let settings = settings.as_ref();
+        let current = CurrentDocument::of(&paths.socket)?;
+        let tree = current.document.source.tree();
+        let settings = settings::of(&current.document);
         command.check_existence(settings, console)?;
 
         let usage = |why| Failure::new(Exit::Usage, why);
-        let is_first_contact = command.is_first_contact(settings, &body);
+        let is_first_contact = command.is_first_contact(settings, tree);
         if is_first_contact {
             command.is_default = Some(true);
         }
         let name = command.name_in(settings);
         let mut edits = command.edits(settings).map_err(usage)?;
         let final_name = new_name(&edits).unwrap_or(name).to_owned();
-        edits.extend(command.edit_of_zone(settings, &body, &final_name).map_err(usage)?);
+        edits.extend(command.edit_of_zone(settings, tree, &final_name).map_err(usage)?);
 
         let mut results = None;
         if is_probed && command.typed_kind() == Some("http") {
-            let before = settings.and_then(|it| it.check(name)).map(|it| &**it);
-            results = first_probe::try_unsaved(&paths.socket, &body, &edits, before, &final_name)?;
+            let names = [name, &final_name];
+            results = first_probe::try_unsaved(&paths.socket, &current.document, &edits, names)?;
         }
 
-        let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
-        if exit != Exit::Done {
-            return Ok(exit);
-        }
+        let edited = change::edit(&paths.socket, current, &Change::Entries(edits), flags, console)?;
+        let Some(settings) = settings::of(&edited) else { return Ok(Exit::Done) };
 
         if is_first_contact && !flags.dry_run {
             console.note(&format!(
@@ -285,24 +292,21 @@ fn parse(args: &mut Args) -> Parsed {
             let operand = shell_operand(&final_name);
             console.note(&format!("  quorate contact set --no-default {operand}"));
         }
-        if shows_page {
-            let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
-            if let Some(text) = settings.and_then(|it| it.describe_page(&final_name)) {
-                console.note(&text);
-            }
+        if shows_page && let Some(text) = settings.describe_page(&final_name) {
+            console.note(&text);
         }
 
         // The check is already saved at this point. So if probing it fails, only print a note, and
         // still exit with success.
         if is_probed
             && let Err(Failure { message, .. }) =
-                first_probe::show(&paths.socket, &final_name, results, console)
+                first_probe::show(&paths.socket, settings, &final_name, results, console)
         {
             let again = format!("quorate check test {final_name}");
             console
                 .note(&format!("the check is saved, but was not probed: {message}; try {again}"));
         }
-        Ok(exit)
+        Ok(Exit::Done)
     })
 }
 
@@ -401,14 +405,14 @@ impl EntryCommand {
     }
 
     /// Returns whether the command adds a contact while there is no default contact, and does not
-    /// say whether it is to be one. `body` is the text of cluster.yaml. Adding a contact again does
+    /// say whether it is to be one. `tree` is the parsed cluster.yaml. Adding a contact again does
     /// not make it a default contact, because that may have been declined.
-    fn is_first_contact(&self, settings: Option<&Monitoring>, body: &str) -> bool {
+    fn is_first_contact(&self, settings: Option<&Monitoring>, tree: &YamlNode) -> bool {
         self.list.key == CONTACTS.key
             && self.verb == Verb::Add
             && self.is_default.is_none()
             && self.present_kind(settings).is_none()
-            && review::default_contacts(body).is_empty()
+            && review::default_contacts(tree).is_empty()
     }
 
     /// Returns the kind that the entry has in `settings`, or `None` if there is no such entry.
@@ -427,12 +431,12 @@ impl EntryCommand {
 
     /// Returns the edit that adds a time zone to a typed schedule without one: the zone that the
     /// check names so far, or else the local one. A schedule that the check has already keeps its
-    /// meaning. `body` is the text of cluster.yaml, and `final_name` is the name of the check after
+    /// meaning. `tree` is the parsed cluster.yaml, and `final_name` is the name of the check after
     /// the other edits.
     fn edit_of_zone(
         &self,
         settings: Option<&Monitoring>,
-        body: &str,
+        tree: &YamlNode,
         final_name: &str,
     ) -> Result<Option<YamlEdit>, String> {
         let kind = if self.verb == Verb::Set { self.present_kind(settings) } else { None };
@@ -443,13 +447,13 @@ impl EntryCommand {
             return Ok(None);
         }
 
-        let stored = local_zone::beat_of(body, self.name_in(settings));
+        let stored = local_zone::beat_of(tree, self.name_in(settings));
         if stored.as_ref() == Some(beat) {
             return Ok(None);
         }
         let zone = match stored.as_deref().and_then(local_zone::zone_of_beat) {
             Some(zone) => zone.to_owned(),
-            None => local_zone::of_command(body)?,
+            None => local_zone::of_command(tree)?,
         };
         Ok(Some(local_zone::edit_of_beat(final_name, beat, &zone)))
     }

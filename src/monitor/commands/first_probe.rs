@@ -4,35 +4,34 @@
 use std::time::Duration;
 
 use quorate_alerting::observation::WARNING_SEPARATOR;
-use quorate_cli::client::committed;
-use quorate_cli::input::invalid;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format};
 use quorate_probe::kinds::OTHER_HOST;
 use quorate_probe::settings::probes::{ProbeTarget, REDIRECTS_MAX};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
-use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_settings::yaml_edit::YamlEdit;
 use quorate_system::failure::{Exit, Failure};
 
 use super::probe::proposal_of_nodes;
 use super::report;
 use crate::daemon::control::MonitorRequest;
 use crate::formats::ProbesReport;
-use crate::settings::{self, Check, fragment};
+use crate::settings::{self, Monitoring, fragment};
 
-/// Probes the check `name` before `edits` are saved, if another host might answer in place of its
-/// target. Fails if one does. `body` is the text of cluster.yaml, and `before` is the check in it.
+/// Probes a check before `edits` are saved, if another host might answer in place of its
+/// target. Fails if one does. The check has the name `old_name` in `current`, and `name` afterwards.
 ///
 /// Returns `None` if nothing was probed. An invalid edit or a failed request is no error here,
 /// because the edit and the probe of the saved check run into it again, and report it.
 pub(super) fn try_unsaved(
     socket: &ResolvedPath,
-    body: &str,
+    current: &ClusterDocument,
     edits: &[YamlEdit],
-    before: Option<&Check>,
-    name: &str,
+    [old_name, name]: [&str; 2],
 ) -> Result<Option<ProbesReport>, Failure> {
-    let Some(body) = body_to_probe(body, edits, before, name) else { return Ok(None) };
+    let Some(body) = body_to_probe(current, edits, [old_name, name]) else { return Ok(None) };
     let request = MonitorRequest::Probe(name.to_owned(), Some(body));
     let Ok(results) = report::<ProbesReport>(socket, request) else { return Ok(None) };
 
@@ -52,13 +51,13 @@ pub(super) fn try_unsaved(
 /// Returns a cluster.yaml with the edited check, if that check is active, has a changed probe, and
 /// must stay on its host.
 fn body_to_probe(
-    body: &str,
+    current: &ClusterDocument,
     edits: &[YamlEdit],
-    before: Option<&Check>,
-    name: &str,
+    [old_name, name]: [&str; 2],
 ) -> Option<String> {
-    let edited = yaml_edit::write(body, edits).ok()?;
-    let settings = settings::parse(&edited).ok()??;
+    let edited = EditedDocument::of_keys(current, edits).ok()?.document;
+    let before = settings::of(current).and_then(|it| it.check(old_name));
+    let settings = settings::of(&edited)?;
     let probe = settings.check(name)?.probe.as_ref()?;
 
     let stays_on_host = matches!(&probe.target, ProbeTarget::Http(http) if http.stays_on_host);
@@ -67,20 +66,18 @@ fn body_to_probe(
     if !stays_on_host || !is_changed || settings.config.checks.get(name)?.is_paused {
         return None;
     }
-    fragment::for_probes(&edited, &settings, &[name.to_owned()], Duration::MAX).pop()
+    fragment::for_probes(&edited, &[name.to_owned()], Duration::MAX).pop()
 }
 
 /// Prints each node's result for a check that was just saved, and probes it unless there are
 /// `results` already. Paused checks and beat checks are not probed.
 pub(super) fn show(
     socket: &ResolvedPath,
+    settings: &Monitoring,
     name: &str,
     results: Option<ProbesReport>,
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
-    let Some(settings) = settings::parse(&committed(socket)?.body).map_err(invalid)? else {
-        return Ok(());
-    };
     let has_probe = settings.check(name).is_some_and(|it| it.probe.is_some());
     let is_active = settings.config.checks.get(name).is_some_and(|it| !it.is_paused);
     if !has_probe || !is_active {
@@ -93,7 +90,7 @@ pub(super) fn show(
     };
     results.print(Format::Text, console)?;
 
-    if let Some(command) = proposal_of_nodes(&settings, &results) {
+    if let Some(command) = proposal_of_nodes(settings, &results) {
         console.note(if settings.config.checks[name].alerts_if_partly {
             "the check fails on some nodes, which is an outage. If it is not meant for them, run:"
         } else {

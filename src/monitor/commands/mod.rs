@@ -26,6 +26,7 @@ use quorate_cli::input::invalid;
 use quorate_cli::query::selection::Selection;
 use quorate_cli::query::watch::{self, Printable};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
+use quorate_settings::YamlText;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::same_in;
 use quorate_system::clock;
@@ -159,7 +160,11 @@ fn checks(args: &mut Args) -> Parsed {
 
         show(query(&paths.socket), format, console)?;
         if selection.detailed().is_some() {
-            selection.print_settings(&committed(&paths.socket)?.body, console)?;
+            let body = committed(&paths.socket)?.body;
+            selection.print_settings(
+                &YamlText::read(&body, "cluster.yaml").map_err(invalid)?,
+                console,
+            )?;
         }
         Ok(Exit::Done)
     })

@@ -1,10 +1,9 @@
 //! The commands `quorate page list` and `quorate page show`.
 
 use quorate_cli::args::Args;
-use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use quorate_cli::input::invalid;
+use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::query::selection::{SELECTING, Selection};
 use quorate_cli::terminal::console::Format;
 use quorate_cli::terminal::style::{Style, Tone};
@@ -55,9 +54,8 @@ fn list(args: &mut Args) -> Parsed {
     let format = args.format();
 
     action(move |paths, console| {
-        let body = committed(&paths.socket)?.body;
-        let mut pages =
-            settings::parse(&body).map_err(invalid)?.as_ref().map_or_else(Vec::new, reports);
+        let document = CurrentDocument::of(&paths.socket)?.document;
+        let mut pages = settings::of(&document).map_or_else(Vec::new, reports);
         selection.retain(&mut pages, |page| &page.name)?;
 
         match format {
@@ -68,7 +66,7 @@ fn list(args: &mut Args) -> Parsed {
             Format::Text => console.print(table(&pages, console.style).trim_start_matches('\n'))?,
         }
 
-        selection.print_settings(&body, console)?;
+        selection.print_settings(&document.source, console)?;
         Ok(Exit::Done)
     })
 }

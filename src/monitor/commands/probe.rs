@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use quorate_alerting::config::CheckMode;
 use quorate_cli::args::Args;
-use quorate_cli::client::{ClientError, committed};
+use quorate_cli::client::ClientError;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
     CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec, switch,
 };
-use quorate_cli::edit::propose::require_secrets;
+use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::input::{self, invalid};
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format, Outcome};
@@ -81,9 +81,8 @@ fn probe(
     format: Format,
     console: &mut Console<'_>,
 ) -> Outcome {
-    let document = committed(socket)?.body;
-    let mut settings = settings::parse(&document).map_err(invalid)?;
-    let check_names = review::check_names(settings.as_ref());
+    let current = CurrentDocument::of(socket)?;
+    let check_names = review::check_names(settings::of(&current.document));
     let name = operand.to_string_lossy();
     let corrected = review::meant(&name, &check_names);
 
@@ -91,34 +90,34 @@ fn probe(
     // check. A match in a different letter case selects the check only if there is no such file.
     let is_check = check_names.contains(&corrected) && (corrected == name || !operand.exists());
 
-    // `names` are the checks to probe. If the operand is a file, `file_body` is a complete
+    // `names` are the checks to probe. If the operand is a file, `of_file` is a complete
     // cluster.yaml that includes the checks from that file. If the operand names a check,
-    // `file_body` is `None`.
-    let (file_body, names) = if is_check {
+    // `of_file` is `None`.
+    let (of_file, names) = if is_check {
         (None, vec![corrected.to_owned()])
     } else if name != "-" && matches!(operand.try_exists(), Ok(false)) {
         let why = review::unknown_name("check", &name, &check_names);
         return Err(Failure::new(Exit::NoInput, format!("there is no such file, and {why}")));
     } else {
-        require_secrets(&document)?;
+        current.require_secrets()?;
         let text = input::read(operand)?;
         let file = input::name_of(operand);
-        let (body, names) = entries::complete(&text, &file, &document).map_err(invalid)?;
-        settings = settings::parse(&body).map_err(invalid)?;
-        (Some(body), names)
+        let (document, names) =
+            entries::complete(&text, &file, &current.document.source).map_err(invalid)?;
+        (Some(document), names)
     };
+    let settings = settings::of(of_file.as_ref().unwrap_or(&current.document));
 
     // Whether the check `name` is a heartbeat check. Such a check has no probe, and only waits for
     // a job to report with `quorate beat`.
-    let takes_beats = |name: &str| {
-        settings.as_ref().and_then(|all| all.check(name)).is_some_and(|it| it.probe.is_none())
-    };
+    let takes_beats =
+        |name: &str| settings.and_then(|all| all.check(name)).is_some_and(|it| it.probe.is_none());
 
     // If the checks come from a file, the daemon does not know them. So build a cluster.yaml text
     // for each check, which is sent along with its probe request.
-    let bodies = match (&file_body, &settings) {
-        (Some(body), Some(settings)) => fragment::for_probes(body, settings, &names, Duration::MAX),
-        _ => Vec::new(),
+    let bodies = match &of_file {
+        Some(document) => fragment::for_probes(document, &names, Duration::MAX),
+        None => Vec::new(),
     };
     let mut bodies = bodies.into_iter();
     let checks = names.into_iter().map(|name| (name, bodies.next())).collect();

@@ -5,20 +5,19 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cli::args::{Args, UsageError};
-use quorate_cli::client::committed;
 use quorate_cli::command::{Parsed, action};
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
-use quorate_cli::input::invalid;
+use quorate_cli::edit::current::CurrentDocument;
 use quorate_protocol::time::as_ms;
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue, entries};
-use quorate_settings::{spelling, time, yaml};
+use quorate_settings::{spelling, time};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 use tz::TimeZone;
 
-use super::meant;
 use crate::settings::silences::SILENCE;
-use crate::settings::{local_zone, review};
+use crate::settings::{self, local_zone, review};
 
 /// The flags that define a recurring window. Each has the same name as its key in cluster.yaml.
 const RECURRING: [&str; 3] = ["daily", "weekly", "monthly"];
@@ -82,29 +81,33 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
     let make_edit = if args.has("end") { YamlEdit::RemoveEqual } else { YamlEdit::PutEntry };
     let flags = ChangeFlags::parse(args)?;
     action(move |paths, console| {
+        let current = CurrentDocument::of(&paths.socket)?;
+        let settings = settings::of(&current.document);
         if let Some(name) = check {
-            let check = YamlValue::Word(meant(&paths.socket, &name, review::check_names));
+            let check =
+                YamlValue::Word(review::meant(&name, &review::check_names(settings)).into());
             keys.push(("checks".to_owned(), YamlValue::List(vec![check])));
         }
         if let Some(name) = group {
-            let group = YamlValue::Word(meant(&paths.socket, &name, review::group_names));
+            let group =
+                YamlValue::Word(review::meant(&name, &review::group_names(settings)).into());
             keys.push(("group".to_owned(), group));
         }
 
         let mut window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
         if is_recurring {
-            window = with_zone(window, &committed(&paths.socket)?.body)?;
+            window = with_zone(window, current.document.source.tree())?;
         }
         let change = Change::Entries(vec![make_edit("silences", window)]);
-        change::edit(&paths.socket, &change, flags, console)
+        change::edit(&paths.socket, current, &change, flags, console)?;
+        Ok(Exit::Done)
     })
 }
 
-/// Returns the recurring `window` with a time zone. `body` is the text of cluster.yaml. If it has
+/// Returns the recurring `window` with a time zone. `tree` is the parsed cluster.yaml. If it has
 /// this window already, in any zone or in none, the command refers to that one.
-fn with_zone(window: YamlValue, body: &str) -> Result<YamlValue, Failure> {
-    let tree = yaml::read(body, "cluster.yaml").map_err(invalid)?;
-    let is_stored = |it: &YamlValue| entries::position(&tree, "silences", &it.tree()).is_some();
+fn with_zone(window: YamlValue, tree: &YamlNode) -> Result<YamlValue, Failure> {
+    let is_stored = |it: &YamlValue| entries::position(tree, "silences", &it.tree()).is_some();
     let in_zone = |zone: &str| {
         let YamlValue::Table(mut keys) = window.clone() else { return None };
         let (_, value) = keys.iter_mut().find(|(key, _)| RECURRING.contains(&key.as_str()))?;
@@ -120,12 +123,12 @@ fn with_zone(window: YamlValue, body: &str) -> Result<YamlValue, Failure> {
     if has_zone || is_stored(&window) {
         return Ok(window);
     }
-    let zones = local_zone::zones_of_windows(&tree, &RECURRING);
+    let zones = local_zone::zones_of_windows(tree, &RECURRING);
     if let Some(stored) = zones.into_iter().filter_map(in_zone).find(is_stored) {
         return Ok(stored);
     }
 
-    let zone = local_zone::of_command(body).map_err(|why| Failure::new(Exit::Usage, why))?;
+    let zone = local_zone::of_command(tree).map_err(|why| Failure::new(Exit::Usage, why))?;
     Ok(in_zone(&zone).unwrap_or(window))
 }
 

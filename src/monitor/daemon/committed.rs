@@ -13,6 +13,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Position;
 use quorate_system::time_zone;
+use quorate_wire::attachment::incident_record;
 
 use crate::daemon::events;
 use crate::daemon::link::RecordCopy;
@@ -114,7 +115,10 @@ impl CommittedState {
             None => parsed.clone().map(|it| in_effect(it, &small)),
         };
 
-        let with_same_record = before.filter(|it| it.document.attached() == document.attached());
+        // The attachment also changes with other records, such as that of the jobs.
+        let encoded = incident_record(document.attached());
+        let with_same_record =
+            before.filter(|it| incident_record(it.document.attached()) == encoded);
         let record = match with_same_record {
             Some(before) => Arc::clone(&before.record),
             None => decode(&document, driver),

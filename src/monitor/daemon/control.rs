@@ -10,7 +10,6 @@ use quorate_node::control::refusal;
 use quorate_node::extension::ExtensionCall;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::time::WallTime;
-use quorate_settings::masks;
 use quorate_settings::operators::Permission;
 use quorate_wire::codec::quoted;
 use quorate_wire::control::{CONTROL_FRAME_MAX, ErrorReport, Request, Response, SCHEMA};
@@ -195,9 +194,7 @@ impl Monitor {
         author: &str,
     ) -> Result<Vec<ProbeReport>, String> {
         // Read the settings first, because the check may be removed while the probes run.
-        let committed = self.committed().document.body.clone();
-        let unmasked = body.map(|body| masks::restored(body, &committed));
-        let tested = self.settings_with(unmasked.as_deref().unwrap_or(&committed), check)?;
+        let tested = self.settings_with(&self.body_to_test(body)?, check)?;
 
         let results = self.probe_now(body, check, author)?;
         Ok(report::on_demand_probes(self.view().as_ref(), &tested.config, check, &results))

@@ -14,7 +14,8 @@ use quorate_alerting::probing::reports::ObservationBatch;
 use quorate_node::peer_requests::ANSWER_LIMIT;
 use quorate_probe::settings::secret::Secret;
 use quorate_protocol::text::Name;
-use quorate_settings::masks;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::{YamlText, masks};
 use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
@@ -121,11 +122,7 @@ impl Monitor {
         check: &str,
         author: &str,
     ) -> Result<Vec<(Name, ProbeResult)>, String> {
-        let committed_body = self.committed().document.body.clone();
-        // The client has seen cluster.yaml with its secrets masked, so put the secrets back.
-        let body = body
-            .map(|body| masks::restored(body, &committed_body).into())
-            .unwrap_or(committed_body);
+        let body = self.body_to_test(body)?;
         let settings = self.settings_with(&body, check)?;
         let found = settings.check(check).expect("these settings have the check");
         log_secret_files(&settings, found, author);
@@ -154,6 +151,19 @@ impl Monitor {
             }
         });
         Ok(policy.nodes.iter().cloned().zip(results).collect())
+    }
+
+    /// Returns the `unsaved` cluster.yaml from a client with its secrets restored, or else the
+    /// committed one.
+    pub(super) fn body_to_test(&self, unsaved: Option<&str>) -> Result<Arc<str>, String> {
+        let committed = self.committed();
+        let known = &ClusterDocument::of(&committed.document).source;
+        let Some(unsaved) = unsaved else { return Ok(Arc::clone(known.text())) };
+
+        let restored = YamlText::read(unsaved, "cluster.yaml")
+            .and_then(|text| masks::restored(&text, known, "cluster.yaml"))
+            .map_err(|problem| problem.to_string())?;
+        Ok(Arc::clone(restored.text()))
     }
 
     /// Returns an obstacle for each secret file that this node needs and cannot read.

@@ -7,7 +7,6 @@ use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::NoticeKind;
 use quorate_protocol::text::Name;
-use quorate_settings::masks;
 use quorate_system::thread::lock;
 use quorate_wire::codec::quoted;
 
@@ -67,7 +66,7 @@ impl Monitor {
         name: &str,
         author: &str,
     ) -> Result<(), String> {
-        let body = masks::restored(body, &self.committed().document.body);
+        let body = self.body_to_test(Some(body))?;
         let settings = settings::parse(&body).map_err(|problem| problem.to_string())?;
         let (settings, contact) = find(settings.as_ref(), name)?;
 

@@ -15,13 +15,14 @@ mod comparison;
 
 use std::time::Duration;
 
+use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::error::ConfigError;
 use quorate_settings::spans::{Spans, Step};
-use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, changes, entries};
-use quorate_settings::{cluster, duration, masks, spelling};
+use quorate_settings::{YamlText, cluster, duration, masks, spelling};
 
-use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
+use crate::settings::{self, CHECK, CONTACT, review};
 
 use comparison::{differing_keys, is_renamed, is_same};
 use list_text::appended;
@@ -59,21 +60,21 @@ pub struct Merged {
 /// Adds the new entries of the fragment `text` (a YAML file with monitoring keys) to `committed`,
 /// the current cluster.yaml. Then normalizes the spelling of the result. `file` is the fragment's
 /// file name, for error messages.
-pub fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigError> {
-    let written = wrap_bare_list(text);
+pub fn merge(committed: &YamlText, text: &str, file: &str) -> Result<Merged, ConfigError> {
+    let written = read_fragment(text, file)?;
     let error = |error: YamlEditError| ConfigError::new(file, error.to_string());
 
     // The fragment may have been copied from output in which secrets were masked. Put the secrets
     // back, so that its entries can be compared with those of cluster.yaml.
-    let restored = masks::restored(&written, committed);
+    let restored = masks::restored(&written, committed, file)?;
     let mut merged = combine(committed, &restored).map_err(error)?;
 
     // Reject a new entry that contains a mask, the placeholder that quorate prints instead of a
     // secret. Masks were replaced by the real secrets above, so an untrusted file could use one to
     // send a secret to a server of its choice. Asking the user for confirmation would not help,
     // because new checks are probed before the user is asked.
-    let adds_mask = || combine(committed, &written).map(|it| masks::has_masks(&it.text));
-    if restored != written && merged.text != committed && adds_mask().map_err(error)? {
+    let adds_mask = || Ok(YamlText::read(&combine(committed, &written)?.text, file)?.has_masks());
+    if restored != written && *merged.text != **committed.text() && adds_mask().map_err(error)? {
         let problem = "a new entry has the mask of a secret that belongs to another entry";
         return Err(ConfigError::new(file, problem).hint("write the secret itself"));
     }
@@ -105,18 +106,20 @@ pub fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigEr
 /// configuration files of other tools have a `checks` key too, so the keys within the checks are
 /// examined as well.
 pub fn is_fragment(text: &str) -> bool {
-    let Ok(mut tree) = yaml::read(&wrap_bare_list(text), "") else { return false };
-
-    let has_kind = |it: &YamlNode| CHECK.kinds.iter().any(|kind| get(it, kind.key.name).is_some());
-    let has_known_kind = entries::named(&tree, "checks").iter().any(|(_, it)| has_kind(it));
-
-    spelling::of_document(&mut tree);
-    let top_level = pairs(&tree);
+    let Ok(written) = read_fragment(text, "") else { return false };
+    let top_level = pairs(written.tree());
     if top_level.is_empty() || !top_level.iter().all(|(key, _)| settings::is_section(key)) {
         return false;
     }
+
+    let mut tree = written.tree().clone();
+
+    let has_kind = |it: &YamlNode| CHECK.kinds.iter().any(|kind| it.get(kind.key.name).is_some());
+    let has_known_kind = entries::named(&tree, "checks").iter().any(|(_, it)| has_kind(it));
+
+    spelling::of_document(&mut tree);
     // In a fragment, `checks` is a list. If it is a mapping, the file is probably a node.yaml.
-    if get(&tree, "checks").is_some_and(|checks| !pairs(checks).is_empty()) {
+    if tree.get("checks").is_some_and(|checks| !pairs(checks).is_empty()) {
         return false;
     }
 
@@ -126,29 +129,29 @@ pub fn is_fragment(text: &str) -> bool {
     // - Every check has a name, and all its keys are known to quorate. Alternative spellings of a
     //   key count as known.
     let has_only_known_keys = |(_, check): &(&str, &YamlNode)| {
-        get(check, "name").is_some() && pairs(check).iter().all(|(key, _)| CHECK.has(key))
+        check.get("name").is_some() && pairs(check).iter().all(|(key, _)| CHECK.has(key))
     };
     has_known_kind || entries::named(&tree, "checks").iter().all(has_only_known_keys)
 }
 
 /// Returns a minimal cluster.yaml for each check in `names`. Each contains only the parts of
-/// `body`, the full cluster.yaml, that are needed to probe that check. The check's timeout is
+/// `document`, the full cluster.yaml, that are needed to probe that check. The check's timeout is
 /// capped at `timeout_max`.
 ///
 /// The files are kept small because each node parses one for every probe.
 pub fn for_probes(
-    body: &str,
-    settings: &Monitoring,
+    document: &ClusterDocument,
     names: &[String],
     timeout_max: Duration,
 ) -> Vec<String> {
-    let tree = yaml::read(body, FILE).unwrap_or(YamlNode::Nothing);
+    let tree = document.source.tree();
+    let settings = settings::of(document);
     let is_needed =
         |key: &str| ["cluster", "id", "forced", "nodes", "resolvers", "warning"].contains(&key);
     let shared_keys: Vec<_> =
-        pairs(&tree).iter().filter(|(key, _)| is_needed(key)).cloned().collect();
+        pairs(tree).iter().filter(|(key, _)| is_needed(key)).cloned().collect();
 
-    let all = entries::named(&tree, "checks");
+    let all = entries::named(tree, "checks");
     let document = |name: &String| {
         let found = all.iter().find(|(own_name, _)| *own_name == name.as_str());
         let entry = found.map_or(&YamlNode::Nothing, |(_, entry)| *entry);
@@ -157,7 +160,8 @@ pub fn for_probes(
         // refer to them. Replace `timeout` by the capped value.
         let mut keys = pairs(entry).to_vec();
         keys.retain(|(key, _)| !["notify", "needs", "timeout"].contains(&key.as_str()));
-        let timeout = settings.check(name).map_or(timeout_max, |it| it.timeout.min(timeout_max));
+        let check = settings.and_then(|it| it.check(name));
+        let timeout = check.map_or(timeout_max, |it| it.timeout.min(timeout_max));
         keys.push(("timeout".into(), YamlNode::Text(duration::show(timeout))));
 
         let checks = ("checks".into(), YamlNode::List(vec![YamlNode::Table(keys)]));
@@ -169,16 +173,16 @@ pub fn for_probes(
 
 /// Adds the new keys and entries of the fragment `text` to the cluster.yaml `committed`, without
 /// validating the result.
-fn combine(committed: &str, text: &str) -> Result<Merged, YamlEditError> {
-    let old = yaml::read(committed, FILE).map_err(YamlEditError::Wrong)?;
-    let mut merged = Merged { text: committed.to_owned(), ..Merged::default() };
-    let text = merged.apply_renames(text, &old)?;
-    let (raw, normalized) = parse_raw_and_normalized(&text)?;
-    let spans = Spans::scan(&text, &raw).ok_or(UNUSUAL)?;
+fn combine(committed: &YamlText, text: &YamlText) -> Result<Merged, YamlEditError> {
+    let old = committed.tree();
+    let mut merged = Merged { text: committed.text().to_string(), ..Merged::default() };
+    let text = merged.apply_renames(text, old)?;
+    let spans = text.spans().ok_or(UNUSUAL)?;
+    let normalized = normalized(&spans)?;
 
     for (key, value) in pairs(&normalized).iter().filter(|(_, value)| *value != YamlNode::Nothing) {
         let mut edits = Vec::new();
-        match (key.as_str(), value, get(&old, key)) {
+        match (key.as_str(), value, old.get(key)) {
             // The fragment's default contacts are added to those of cluster.yaml.
             ("notify", ..) => {
                 for (name, _) in entries::named(&normalized, key) {
@@ -190,7 +194,7 @@ fn combine(committed: &str, text: &str) -> Result<Merged, YamlEditError> {
                 let new = merged.find_new_entries(
                     key,
                     &entries::named(&normalized, key),
-                    &entries::named(&old, key),
+                    &entries::named(old, key),
                 );
                 merged.text = appended(&merged.text, key, &spans, &new)?;
             }
@@ -208,29 +212,31 @@ fn combine(committed: &str, text: &str) -> Result<Merged, YamlEditError> {
             (_, _, Some(_)) => merged.differences.push(format!("`{key}`")),
         }
 
-        for edit in &edits {
-            merged.text = yaml_edit::apply_edit(&merged.text, edit)?;
+        if !edits.is_empty() {
+            let edited = yaml_edit::apply_edits(&YamlText::read(&merged.text, FILE)?, &edits)?;
+            merged.text = edited.text().to_string();
         }
     }
     Ok(merged)
 }
 
-/// Parses `text`, and returns two trees: the tree as written, and the tree with normalized
-/// spelling.
-fn parse_raw_and_normalized(text: &str) -> Result<(YamlNode, YamlNode), YamlEditError> {
-    let raw = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
-    let spans = Spans::scan(text, &raw).ok_or(UNUSUAL)?;
-    let mut normalized = with_numbers_as_text(&spans, &mut Vec::new()).ok_or(UNUSUAL)?;
+/// Returns the tree of `spans` with normalized spelling.
+fn normalized(spans: &Spans<'_>) -> Result<YamlNode, YamlEditError> {
+    let mut normalized = with_numbers_as_text(spans, &mut Vec::new()).ok_or(UNUSUAL)?;
     spelling::of_document(&mut normalized);
-    Ok((raw, normalized))
+    Ok(normalized)
 }
 
 impl Merged {
     /// Finds the entries of the fragment `text` that the cluster.yaml `old` has under another name.
     /// Returns `text` with those entries renamed to match, and records each rename.
-    fn apply_renames(&mut self, text: &str, old: &YamlNode) -> Result<String, YamlEditError> {
-        let (_, normalized) = parse_raw_and_normalized(text)?;
-        let mut text = text.to_owned();
+    fn apply_renames(
+        &mut self,
+        text: &YamlText,
+        old: &YamlNode,
+    ) -> Result<YamlText, YamlEditError> {
+        let normalized = normalized(&text.spans().ok_or(UNUSUAL)?)?;
+        let mut text = text.clone();
 
         for list in ["checks", "contacts"] {
             let wanted = entries::named(&normalized, list);
@@ -363,19 +369,15 @@ fn with_numbers_as_text(spans: &Spans<'_>, path: &mut Vec<Step>) -> Option<YamlN
     Some(copy)
 }
 
-/// If `text` is a bare YAML list, wraps it in a `checks:` key. Other text is returned unchanged.
-fn wrap_bare_list(text: &str) -> String {
-    match yaml::read(text, "") {
-        Ok(YamlNode::List(_)) => {
-            let lines = text.lines().filter(|line| line.trim_end() != "---");
-            lines.fold("checks:\n".to_owned(), |all, line| all + " " + line + "\n")
-        }
-        Ok(_) | Err(_) => text.to_owned(),
+/// Parses a fragment. If `text` is a bare YAML list, it is wrapped in a `checks:` key.
+fn read_fragment(text: &str, file: &str) -> Result<YamlText, ConfigError> {
+    let written = YamlText::read(text, file)?;
+    if !matches!(written.tree(), YamlNode::List(_)) {
+        return Ok(written);
     }
-}
 
-fn get<'a>(node: &'a YamlNode, key: &str) -> Option<&'a YamlNode> {
-    pairs(node).iter().find(|(name, _)| name == key).map(|(_, value)| value)
+    let lines = text.lines().filter(|line| line.trim_end() != "---");
+    YamlText::read(&lines.fold("checks:\n".to_owned(), |all, line| all + " " + line + "\n"), file)
 }
 
 /// Returns the key-value pairs of `node`, or an empty slice if `node` is not a mapping.

@@ -3,20 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use quorate_settings::spans::Step;
 use quorate_settings::spelling;
-use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue, entries};
 use quorate_system::time_zone;
 
 use super::contacts::DEFAULT_ZONE;
 use super::{beats, checks, cron, silences};
 
-/// Returns the zone for a schedule that is typed on this machine: `time_zone` in `body`, the text
-/// of cluster.yaml, or else the machine's zone.
-pub fn of_command(body: &str) -> Result<String, String> {
-    let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
-    if let Some(zone) = text_of(&tree, DEFAULT_ZONE.name) {
+/// Returns the zone for a schedule that is typed on this machine: `time_zone` in `tree`, the
+/// parsed cluster.yaml, or else the machine's zone.
+pub fn of_command(tree: &YamlNode) -> Result<String, String> {
+    if let Some(zone) = text_of(tree, DEFAULT_ZONE.name) {
         return Ok(spelling::zone(zone).unwrap_or_else(|| zone.to_owned()));
     }
 
@@ -52,11 +50,10 @@ pub(crate) fn window_lacks_zone(window: &str) -> bool {
     window.split_whitespace().next_back().is_some_and(|word| word.contains(':'))
 }
 
-/// Returns the value of `beat` that the check `name` has in `body`, the text of cluster.yaml.
-pub fn beat_of(body: &str, name: &str) -> Option<String> {
-    let tree = yaml::read(body, "").ok()?;
+/// Returns the value of `beat` that the check `name` has in `tree`, the parsed cluster.yaml.
+pub fn beat_of(tree: &YamlNode, name: &str) -> Option<String> {
     let (_, check) =
-        entries::named(&tree, checks::KEY.name).into_iter().find(|(other, _)| *other == name)?;
+        entries::named(tree, checks::KEY.name).into_iter().find(|(other, _)| *other == name)?;
     text_of(check, beats::KEY.name).map(str::to_owned)
 }
 
@@ -67,6 +64,6 @@ pub fn edit_of_beat(name: &str, beat: &str, zone: &str) -> YamlEdit {
 }
 
 fn text_of<'a>(table: &'a YamlNode, key: &str) -> Option<&'a str> {
-    let YamlNode::Text(text) = table.at(&[Step::Key(key.to_owned())])? else { return None };
+    let YamlNode::Text(text) = table.get(key)? else { return None };
     Some(text)
 }

@@ -20,7 +20,7 @@ pub mod pages;
 pub mod web;
 pub mod review;
 pub(crate) mod secret_files;
-mod renames;
+mod edit_review;
 pub mod fragment;
 pub mod contacts;
 pub mod providers;
@@ -85,8 +85,7 @@ pub static EXTENSION: Extension = Extension {
     monitoring_keys: SECTIONS,
     read_sections: FullSections::read,
     is_fragment: fragment::is_fragment,
-    unrecognized_renames: renames::unrecognized_renames,
-    new_warning: review::new_warning,
+    review: edit_review::review,
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
@@ -138,12 +137,6 @@ impl FullSections {
     /// Returns the web and monitoring sections of a revision of cluster.yaml that this node stores.
     pub fn of_revision(document: &Document) -> &Self {
         Self::of(ClusterDocument::of(document))
-    }
-
-    /// Parses a cluster.yaml that the cluster has committed, and returns these sections.
-    fn committed(body: &str) -> Result<Self, ConfigError> {
-        let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
-        Ok(*sections.downcast().expect(INSTALLED))
     }
 
     fn read(
@@ -240,12 +233,20 @@ impl Monitoring {
     }
 }
 
+/// Returns the monitoring settings of `document`, or `None` if it has no checks, contacts or pages,
+/// and no heartbeat.
+pub fn of(document: &ClusterDocument) -> Option<&Monitoring> {
+    FullSections::of(document).monitoring.as_deref()
+}
+
 /// Parses the monitoring settings of a committed cluster.yaml. Returns `None` if there are no
 /// checks, contacts or pages, and no heartbeat.
 ///
 /// A check or silence that uses a key or value from a later release is left out (R44).
 pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
-    FullSections::committed(body).map(|sections| sections.monitoring.map(Arc::unwrap_or_clone))
+    let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
+    let sections: FullSections = *sections.downcast().expect(INSTALLED);
+    Ok(sections.monitoring.map(Arc::unwrap_or_clone))
 }
 
 pub(crate) fn is_section(name: &str) -> bool {

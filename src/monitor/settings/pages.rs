@@ -93,23 +93,6 @@ pub(crate) fn names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.iter().flat_map(|all| &all.pages).map(|page| &*page.name).collect()
 }
 
-/// Returns a warning if the edit from `before` to `after` would expose checks on the main page.
-/// That happens when a group loses its own page while some of its checks have `public: true`.
-pub(super) fn disclosure(before: &Monitoring, after: &Monitoring) -> Option<String> {
-    let on_group_pages: Vec<_> =
-        before.pages.iter().flat_map(|page| before.checks_on(page)).collect();
-    let was_on_group_page = |check: &&Check| {
-        on_group_pages.iter().any(|it| it.name == check.name && it.group == check.group)
-    };
-
-    let moved = after.checks_on_main_page().into_iter().filter(was_on_group_page);
-    let moved: Vec<&str> = moved.map(|check| &*check.name).collect();
-    (!moved.is_empty()).then(|| {
-        let moved = abridged(&moved, moved.len());
-        format!("the main public page would then show {moved}: first turn `public` off there")
-    })
-}
-
 pub(super) fn read(table: &Table<'_>) -> Result<Vec<GroupPage>, ConfigError> {
     let mut pages: Vec<GroupPage> = Vec::new();
     for item in table.list(&KEY)? {

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_protocol::text::{Name, one_line};
-use quorate_settings::yaml::{self, YamlNode};
+use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::entries;
 use quorate_settings::{names, suggest, time};
 
@@ -44,11 +44,9 @@ pub(crate) fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
     groups
 }
 
-/// Returns the contacts in the top-level `notify` key of `body`, which must be a valid
-/// cluster.yaml.
-pub(crate) fn default_contacts(body: &str) -> Vec<String> {
-    let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
-    entries::named(&tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
+/// Returns the contacts in the top-level `notify` key of `tree`, the parsed cluster.yaml.
+pub(crate) fn default_contacts(tree: &YamlNode) -> Vec<String> {
+    entries::named(tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
 }
 
 /// Returns the error message for a `name` that is not among the `known` names. `noun` is `check` or
@@ -104,22 +102,6 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
         }
     }
     warnings
-}
-
-/// Returns a warning if editing cluster.yaml from `before` to `after` introduces a likely mistake.
-/// Commands and web forms reject such an edit.
-///
-/// The result is the first of the [`warnings`] that applies to `after` but not to `before`. If
-/// there is none, it is a warning about checks that would move from their group's page to the main
-/// public page.
-pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
-    let before = super::parse(before).ok().flatten();
-    let after = super::parse(after).ok().flatten();
-
-    let old_warnings = warnings(before.as_ref(), now_ms);
-    let found = warnings(after.as_ref(), now_ms);
-    let new = found.into_iter().find(|warning| !old_warnings.contains(warning));
-    new.or_else(|| super::pages::disclosure(&before?, &after?))
 }
 
 /// Returns the summary of the monitoring settings that `quorate config check` prints.

@@ -6,8 +6,6 @@ use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
 use quorate_settings::reader::{Field, Table};
 
-use super::FullSections;
-
 /// The port that `quorate web enable` configures by default.
 pub const PORT_DEFAULT: u64 = 9943;
 
@@ -30,12 +28,6 @@ keys! {
 }
 
 impl WebSettings {
-    /// Parses the web settings of the committed cluster.yaml `body`. Returns `None` if the web
-    /// interface is disabled.
-    pub fn of(body: &str) -> Result<Option<Self>, ConfigError> {
-        FullSections::committed(body).map(|sections| sections.web)
-    }
-
     /// Returns `address` with its port replaced by the port of the web interface.
     pub fn beside(&self, address: &str) -> String {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);

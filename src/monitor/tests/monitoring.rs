@@ -14,6 +14,7 @@ use quorate_settings::yaml_edit::{self, entries};
 use quorate_system::clock::wall_text_of_seconds;
 use quorate_wire::control::StatusReport;
 use quorate_wire::monitoring::MonitoringReport;
+use test_common::documents::yaml_text;
 
 use super::reports::{follower, peer};
 use test_common::documents::SHOP;
@@ -105,16 +106,22 @@ fn a_file_of_checks_may_refer_to_existing_checks_and_errors_show_its_line_number
         [("- C", 1), ("[C]\n", 1), ("---\n- C\n", 2), ("# new\nchecks:\n  - C\n", 3)]
     {
         let text = layout.replace('C', check);
-        let (_, names) = entries::complete(&text, "f", &committed).expect(layout);
+        let (_, names) = entries::complete(&text, "f", &yaml_text(&committed)).expect(layout);
         assert_eq!(names, ["c"]);
 
         // Replace the contact `ops` by the unknown contact `x`. The error must point to the check's
         // line.
-        let error = entries::complete(&text.replace("ops", "x"), "f", &committed).unwrap_err();
+        let error =
+            entries::complete(&text.replace("ops", "x"), "f", &yaml_text(&committed)).unwrap_err();
         assert_eq!((error.file.as_str(), error.line), ("f", Some(line)), "{layout}");
     }
 
-    assert!(entries::complete("", "f", &committed).unwrap_err().message.contains("no checks"));
+    assert!(
+        entries::complete("", "f", &yaml_text(&committed))
+            .unwrap_err()
+            .message
+            .contains("no checks")
+    );
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod checks;
 mod fragments;
 mod merging;
 mod references;
+mod edit_review;
 mod spelling;
 mod yaml_edit;
 

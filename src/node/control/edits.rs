@@ -1,13 +1,15 @@
-//! Handles a client's edit of cluster.yaml: restores masked secrets, records the author, validates
-//! the text, and proposes it to the master.
+//! Handles a client's edit of cluster.yaml: restores masked secrets, records the author, reviews
+//! the edit, and proposes it to the master.
 
 use std::os::unix::net::UnixStream;
 
-use quorate_protocol::durable::Byline;
+use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::types::NodeId;
-use quorate_settings::{cluster, masks};
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
+use quorate_settings::review::review;
+use quorate_system::clock;
 use quorate_system::peer_credentials::Credentials;
-use quorate_system::time_zone;
 use quorate_wire::control::Response;
 
 use super::{Control, refusal, report};
@@ -24,52 +26,58 @@ impl Control {
         revision: u64,
         body: &str,
     ) -> Response {
-        let committed = self.driver.committed();
         let byline = self.byline(stream, remote);
-
-        // If the client may not see secrets, its text has placeholders (masks) in their place. Put
-        // the real secrets back.
-        let body = masks::restored(body, &committed.body);
-        let Some(caller) = remote else { return self.edit(byline, revision, &body) };
-
-        // Each standby or maintenance entry in cluster.yaml names its author, and a client could
-        // forge that name. So overwrite it with the authenticated operator, in every such entry
-        // that the edit changes.
-        let name = byline.as_ref().map_or(caller.name.as_str(), Byline::author);
-        match author::stamp_overrides(&body, &committed.config, name) {
-            Ok(body) => self.edit(byline, revision, &body),
-            Err(error) => refusal(&error.to_string()),
+        let operator = remote.map(|it| byline.as_ref().map_or(it.name.as_str(), Byline::author));
+        match self.checked_edit(revision, body, operator) {
+            Ok(document) => self.propose_edit(Document { byline, ..document }),
+            Err(why) => refusal(&why),
         }
     }
 
     /// Edits cluster.yaml on behalf of `operator`, without checking permissions. The web interface
     /// uses this to store an operator's own password.
     pub fn edit_as(&self, operator: &NodeId, revision: u64, body: &str) -> Response {
-        self.edit(author::of_operator(operator, self.driver.name()), revision, body)
+        let byline = author::of_operator(operator, self.driver.name());
+        match self.checked_edit(revision, body, None) {
+            Ok(document) => self.propose_edit(Document { byline, ..document }),
+            Err(why) => refusal(&why),
+        }
     }
 
-    /// Validates `body`, and proposes it as the cluster.yaml that replaces `revision`. Every node
+    /// Validates and reviews `body` as the cluster.yaml that replaces `revision`. Every node
     /// validates the file again when it receives it, but only an error found here can be reported
-    /// to the client in detail.
-    fn edit(&self, byline: Option<Byline>, revision: u64, body: &str) -> Response {
+    /// to the client in detail. `operator` names the client if it is remote.
+    fn checked_edit(
+        &self,
+        revision: u64,
+        body: &str,
+        operator: Option<&str>,
+    ) -> Result<Document, String> {
         let committed = self.driver.committed();
-        let parsed =
-            cluster::document_and_zones(body, "cluster.yaml", committed.position, revision);
-        let checked = parsed.and_then(|(document, zones)| {
-            zones.check(&committed.body, body, "cluster.yaml", time_zone::is_unknown)?;
-            Ok(document)
-        });
-        let mut document = match checked {
-            Ok(document) => document,
-            Err(problem) => return refusal(&problem.to_string()),
-        };
+        let old = ClusterDocument::of(&committed);
+        let mut edited = EditedDocument::of_proposal(old, body).map_err(|it| it.to_string())?;
 
-        if let Err(why) = voter_support::check_edit(&self.driver, &committed, &document) {
-            return refusal(&why);
+        // Each standby or maintenance entry in cluster.yaml names its author, and a client could
+        // forge that name. So overwrite it with the authenticated operator, in every such entry
+        // that the edit changes.
+        if let Some(operator) = operator {
+            let stamps = author::stamp_overrides(&edited.document.config, &old.config, operator);
+            edited = edited.amended(&stamps).map_err(|it| it.to_string())?;
         }
 
-        document.byline = byline;
-        let answer = self.driver.propose(revision, &mut document);
+        // The master rejects an edit of an earlier revision, and the client can then repeat it. A
+        // refusal would blame that edit for undoing the newer ones.
+        if revision >= committed.revision {
+            review(old, &edited, clock::wall_ms()).accepted().map_err(|it| it.to_string())?;
+        }
+
+        let document = edited.document.into_revision(committed.position, revision);
+        voter_support::check_edit(&self.driver, &committed, &document)?;
+        Ok(document)
+    }
+
+    fn propose_edit(&self, mut document: Document) -> Response {
+        let answer = self.driver.propose(document.revision, &mut document);
         let report = report::edit(answer.as_ref());
         Response::Edit(report::edit_advised(report, || self.driver.view()))
     }

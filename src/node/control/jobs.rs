@@ -9,9 +9,10 @@ use quorate_protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::NodeId;
+use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::names;
 use quorate_settings::percent_encoding::percent_decoded;
 use quorate_settings::redact::redact;
-use quorate_settings::{masks, names};
 use quorate_system::{clock, time_zone};
 use quorate_wire::codes::Code;
 use quorate_wire::control::{Response, SCHEMA};
@@ -66,8 +67,7 @@ impl Control {
             return Err(format!("the text has more than {UNMASKED_BYTES_MAX} bytes"));
         }
 
-        let mut secrets = masks::in_document(&self.driver.committed().body)
-            .ok_or("cluster.yaml cannot be parsed")?;
+        let mut secrets = ClusterDocument::of(&self.driver.committed()).source.secret_texts();
         for extension in &self.extensions {
             secrets.extend(extension.secrets_in_files()?);
         }

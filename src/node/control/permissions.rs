@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use quorate_protocol::durable::Document;
+use quorate_settings::YamlText;
 use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::operators::Permission;
 use quorate_settings::service::STOPPED_KEY;
 use quorate_settings::yaml_edit::{self, YamlEdit};
-use quorate_settings::{cluster, masks};
 use quorate_wire::control::Request;
 use quorate_wire::jobs::JobChange;
 use quorate_wire::service_programs::ProgramAction;
@@ -96,14 +97,15 @@ fn changes_only_overrides(old: &Document, body: &str, extensions: &[Arc<dyn Exte
     // An operator without admin permission sees placeholders instead of secrets. Require that the
     // edit keeps all placeholders. Otherwise the operator could replace one by a guessed secret: if
     // the edit were then permitted as "no change", the guess would be right.
-    if !masks::keeps_masks(body, &old.body) {
+    let old = ClusterDocument::of(old);
+    if !YamlText::read(body, "").is_ok_and(|text| text.keeps_masks_of(&old.source)) {
         return false;
     }
 
     // Restore the masked secrets and normalize the spelling, to get the text that would be stored.
-    let restored = masks::restored(body, &old.body);
-    let Ok(body) = &cluster::usual_spelling(&restored, "cluster.yaml") else { return false };
-    let Ok(new) = ClusterDocument::parse(body, "cluster.yaml") else { return false };
+    let Ok(EditedDocument { document: new, .. }) = EditedDocument::of_proposal(old, body) else {
+        return false;
+    };
 
     // Build the edits that remove the temporary overrides from a cluster.yaml:
     // - the `standby` key of each node for which it differs between `old` and `new`;
@@ -118,12 +120,12 @@ fn changes_only_overrides(old: &Document, body: &str, extensions: &[Arc<dyn Exte
         removals.push(YamlEdit::at(&[key], None));
     }
     for extension in extensions {
-        removals.extend(extension.override_removals(ClusterDocument::of(old), &new));
+        removals.extend(extension.override_removals(old, &new));
     }
 
     // Remove the overrides from both texts, and compare the rest. If that fails for either text,
     // return false to be safe.
-    let before = yaml_edit::write(&old.body, &removals);
-    let after = yaml_edit::write(body, &removals);
-    matches!((before, after), (Ok(before), Ok(after)) if before.trim_end() == after.trim_end())
+    let before = yaml_edit::apply_edits(&old.source, &removals);
+    let after = yaml_edit::apply_edits(&new.source, &removals);
+    matches!((before, after), (Ok(before), Ok(after)) if before.text().trim_end() == after.text().trim_end())
 }

@@ -28,7 +28,7 @@ use std::io;
 
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{Hash, Position, Term};
-use quorate_settings::masks;
+use quorate_settings::cluster::ClusterDocument;
 use quorate_wire::codec::{BODY_MAX, hash_of};
 use rustix::fs::Mode;
 
@@ -142,7 +142,7 @@ impl Export {
         // Step 1: write the new text to the swap file. Other users may read the file only if it
         // contains no secrets.
         let mut mode = Mode::RUSR | Mode::WUSR;
-        mode.set(Mode::RGRP | Mode::ROTH, !masks::has_secrets(&document.body));
+        mode.set(Mode::RGRP | Mode::ROTH, !ClusterDocument::of(document).source.has_secrets());
         self.folder.make(SWAP_FILE, document.body.as_bytes(), mode)?;
 
         // Step 2: record that the daemon itself wrote both the old and the new version. A crash may

@@ -1,6 +1,6 @@
 //! Handles manual edits of the cluster.yaml that the daemon exports to its state directory.
 //!
-//! An edited file is validated, and then proposed to the master as a change to the exported
+//! An edited file is validated and reviewed, and then proposed to the master as a change to the exported
 //! revision. If the edit is rejected, the file is moved aside and the committed cluster.yaml is
 //! exported again. An edit that has been committed or rejected is not proposed again.
 //!
@@ -19,10 +19,12 @@ use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::Hash;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::credentials::{self, Credentials};
-use quorate_settings::{cluster, destination, masks};
+use quorate_settings::edited::EditedDocument;
+use quorate_settings::masks;
+use quorate_settings::review::review;
+use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
-use quorate_system::time_zone;
 use quorate_wire::codec::hash_of;
 use quorate_wire::codes::{self, Code};
 use quorate_wire::document_archive::Archive;
@@ -67,6 +69,7 @@ struct Pending {
 /// | still blank at a second read | `Nothing` | as `bytes_hash` | hash of the bytes |
 /// | unreadable | `Invalid` | as `bytes_hash` | hash of the error message |
 /// | not decodable as text | `Invalid` | as `bytes_hash` | hash of the bytes |
+/// | exactly as the daemon wrote it | `Valid` | as `bytes_hash` | hash of the bytes |
 /// | text that fails `validate` | `Invalid` | from `content_hash` | hash of the bytes |
 /// | text that passes `validate` | `Valid` | from `content_hash` | hash of the bytes |
 struct ParsedFile {
@@ -78,7 +81,7 @@ struct ParsedFile {
     /// The hash of the file's exact bytes. `Export::write` compares it with the file that it
     /// replaces, and makes a backup if the user has saved something else since the read.
     bytes_hash: Option<Hash>,
-    /// The document to propose, if the file is valid.
+    /// The document to propose, if the file is valid and was edited.
     document: Option<Document>,
     /// The error message if the file is invalid, and empty otherwise.
     problem: String,
@@ -96,12 +99,12 @@ impl ParsedFile {
         }
     }
 
-    fn valid(hash: Hash, bytes_hash: Hash, document: Document) -> Self {
+    fn valid(hash: Hash, bytes_hash: Hash, document: Option<Document>) -> Self {
         Self {
             content: FileContent::Valid(hash),
             hash: Some(hash),
             bytes_hash: Some(bytes_hash),
-            document: Some(document),
+            document,
             problem: String::new(),
         }
     }
@@ -247,7 +250,7 @@ impl ManualEdits {
                 self.driver.report_event(DaemonEvent::new(Code::HandEditInvalid, message));
             }
             ReconcileAction::Propose => {
-                // Only a valid file is proposed, so `document` and `hash` are always `Some` here.
+                // Only a valid, edited file is proposed, so `document` and `hash` are always `Some` here.
                 if let (Some(document), Some(hash)) = (file.document, hash) {
                     self.propose(document, hash)?;
                 }
@@ -274,6 +277,13 @@ impl ManualEdits {
         };
         let owner = file.owner;
         let bytes_hash = hash_of(&file.bytes);
+        if self.is_known(bytes_hash) {
+            self.was_blank = false;
+            if file.is_shared && ClusterDocument::of(&self.committed).source.has_secrets() {
+                self.make_private(&file_name);
+            }
+            return Some(ParsedFile::valid(bytes_hash, bytes_hash, None));
+        }
         let text = quorate_settings::text(file.bytes, &file_name);
 
         let is_blank = |text: &String| text.chars().all(|c| c == '\0' || c.is_whitespace());
@@ -306,37 +316,38 @@ impl ManualEdits {
 
         // If the user has added a secret to a file that other users can read, make the file
         // private.
-        if file.is_shared
-            && masks::has_secrets(&text)
-            && let Err(error) = self.export.make_private()
-        {
-            log::warn!("{file_name} has secrets, but others can read it: run chmod 600 ({error})");
+        if file.is_shared && masks::has_secrets(&text) {
+            self.make_private(&file_name);
         }
 
         Some(self.validate(&text, bytes_hash, owner, &file_name))
     }
 
-    /// Parses and validates `text`, the content of the exported file. The file's `owner` becomes
-    /// the author of the edit.
-    fn validate(&self, text: &str, bytes_hash: Hash, owner: u32, file_name: &str) -> ParsedFile {
-        // The text may contain masks (placeholders) in place of secrets. Put the secrets back
-        // before parsing.
-        let Document { position, revision, .. } = self.committed;
-        let restored = masks::restored(text, &self.committed.body);
-        let parsed = cluster::document_and_zones(&restored, file_name, position, revision);
-        let parsed_document = parsed.as_ref().ok().map(|(document, _)| document);
-        let hash = self.content_hash(bytes_hash, text, parsed_document);
+    fn make_private(&self, file_name: &str) {
+        if let Err(error) = self.export.make_private() {
+            log::warn!("{file_name} has secrets, but others can read it: run chmod 600 ({error})");
+        }
+    }
 
-        // Reject an edit that changes the host to which a secret is sent, while it has only a
-        // placeholder for that secret. The stored secret would be revealed to the new host. Also
-        // reject an unknown time zone.
-        let checked = parsed.and_then(|(document, zones)| {
-            destination::refuse_moved_masks(text, &self.committed.body, file_name)?;
-            zones.check(&self.committed.body, &restored, file_name, time_zone::is_unknown)?;
-            Ok(document)
+    /// Returns whether `hash` is that of the committed or the last exported cluster.yaml.
+    fn is_known(&self, hash: Hash) -> bool {
+        hash == self.committed.body_hash() || self.export.was_exported_last(hash)
+    }
+
+    /// Parses and reviews `text`, the content of the exported file. The file's `owner` becomes the
+    /// author of the edit.
+    fn validate(&self, text: &str, bytes_hash: Hash, owner: u32, file_name: &str) -> ParsedFile {
+        let old = ClusterDocument::of(&self.committed);
+        let edited = EditedDocument::of_text(old, text, file_name);
+        let stored_text = edited.as_ref().ok().map(|it| it.document.text());
+        let hash = self.content_hash(bytes_hash, text, stored_text);
+
+        let reviewed = edited.and_then(|edited| {
+            review(old, &edited, clock::wall_ms()).accepted()?;
+            Ok(edited.document)
         });
-        let mut document = match checked {
-            Ok(document) => document,
+        let mut document = match reviewed {
+            Ok(new) => new.into_revision(self.committed.position, self.committed.revision),
             Err(problem) => return ParsedFile::invalid(hash, bytes_hash, problem.to_string()),
         };
 
@@ -346,7 +357,7 @@ impl ManualEdits {
         }
 
         document.byline = author::of(owner, self.driver.name());
-        ParsedFile::valid(hash, bytes_hash, document)
+        ParsedFile::valid(hash, bytes_hash, Some(document))
     }
 
     /// Returns the hash that identifies the content of the file.
@@ -354,11 +365,7 @@ impl ManualEdits {
     /// An editor may change line endings or the spelling of values without changing the meaning. If
     /// the file matches the committed or the last exported cluster.yaml apart from such changes,
     /// returns the hash of that version. Otherwise returns `bytes_hash`.
-    fn content_hash(&self, bytes_hash: Hash, text: &str, document: Option<&Document>) -> Hash {
-        let is_known = |hash: &Hash| {
-            *hash == self.committed.body_hash() || self.export.was_exported_last(*hash)
-        };
-
+    fn content_hash(&self, bytes_hash: Hash, text: &str, stored_text: Option<&str>) -> Hash {
         // The file may be a known version of cluster.yaml that an editor has saved in a different
         // form. So compare four hashes with the known ones: that of the file's exact bytes, of its
         // decoded text, of that text with CRLF line endings, and of the text in canonical spelling.
@@ -366,9 +373,9 @@ impl ManualEdits {
             Some(bytes_hash),
             Some(hash_of(text.as_bytes())),
             Some(hash_of(text.replace('\n', "\r\n").as_bytes())),
-            document.map(Document::body_hash),
+            stored_text.map(|text| hash_of(text.as_bytes())),
         ];
-        candidates.into_iter().flatten().find(is_known).unwrap_or(bytes_hash)
+        candidates.into_iter().flatten().find(|hash| self.is_known(*hash)).unwrap_or(bytes_hash)
     }
 
     /// Proposes the edited `document` to the master and handles the reply. `hash` identifies the

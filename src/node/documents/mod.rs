@@ -214,7 +214,7 @@ fn warn_unwatched(error: &io::Error) {
 }
 
 /// Converts `document` to the form that clients receive in `Response::Document`.
-pub(crate) fn document_report(document: &Document) -> DocumentReport {
+pub fn document_report(document: &Document) -> DocumentReport {
     let byline = document.byline.as_ref();
 
     DocumentReport {

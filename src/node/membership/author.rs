@@ -7,8 +7,7 @@
 use quorate_protocol::durable::Byline;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::types::NodeId;
-use quorate_settings::cluster;
-use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::clock;
 use quorate_system::users::{self, name_of};
 
@@ -47,46 +46,41 @@ pub(crate) fn of_operator(name: &NodeId, node: &NodeId) -> Option<Byline> {
     full.or_else(|| Byline::new(&format!("operator:{name}"), at_ms))
 }
 
-/// Returns `body` with the real author and time in the `by` and `since` fields of each new standby
-/// or maintenance entry. Any values that the client has written there are replaced.
+/// Returns the edits that write the real author and time into the `by` and `since` fields of each
+/// new standby or maintenance entry of `wanted`. They replace what the client has written there.
 ///
 /// `current` is the configuration before the edit. An entry in which only `until` changes keeps its
 /// author.
 pub(crate) fn stamp_overrides(
-    body: &str,
+    wanted: &ClusterConfig,
     current: &ClusterConfig,
     author: &str,
-) -> Result<String, YamlEditError> {
-    // Leave an invalid text unchanged. The caller rejects it, and reports the location of the
-    // error.
-    let Ok(wanted) = cluster::parse(body, "cluster.yaml") else { return Ok(body.to_owned()) };
-
-    let mut text = body.to_owned();
+) -> Vec<YamlEdit> {
+    let mut edits = Vec::new();
     for member in wanted.members.all() {
         let Some(new) = &member.standby else { continue };
         let old = current.members.find(&member.id).and_then(|old| old.standby.as_ref());
-        text = stamp_override(text, &["nodes", member.id.as_str(), "standby"], old, new, author)?;
+        edits.extend(stamp_override(&["nodes", member.id.as_str(), "standby"], old, new, author));
     }
 
     if let Some(new) = &wanted.maintenance {
-        text = stamp_override(text, &["maintenance"], current.maintenance.as_ref(), new, author)?;
+        edits.extend(stamp_override(&["maintenance"], current.maintenance.as_ref(), new, author));
     }
-    Ok(text)
+    edits
 }
 
-/// Returns `text` with `author` and the time written into the entry `new`, which is at `path`.
+/// Returns the edits that write `author` and the time into the entry `new`, which is at `path`.
 /// `old` is the entry that was at that path before the edit.
 fn stamp_override(
-    mut text: String,
     path: &[&str],
     old: Option<&Override>,
     new: &Override,
     author: &str,
-) -> Result<String, YamlEditError> {
+) -> Vec<YamlEdit> {
     // Leave an entry such as `standby: true` as it is, because it states no author or time that
     // could be forged.
     if new.by.is_empty() && new.since.is_none() {
-        return Ok(text);
+        return Vec::new();
     }
 
     // Leave the entry alone if its author (`by`) and time (`since`) are the same as in the `old`
@@ -95,7 +89,7 @@ fn stamp_override(
     let old = old.filter(|old| old.stops == new.stops);
     let is_stamp_unchanged = old.is_some_and(|old| old.by == new.by && old.since == new.since);
     if is_stamp_unchanged {
-        return Ok(text);
+        return Vec::new();
     }
 
     // Choose the entry's `since` time. If the same author is only changing their own entry, keep
@@ -103,11 +97,6 @@ fn stamp_override(
     let since = old.filter(|old| *old.by == *author).and_then(|old| old.since);
     let since = clock::wall_text_of_seconds(since.unwrap_or_else(clock::wall_ms));
 
-    for (key, value) in [("by", author.to_owned()), ("since", since)] {
-        let mut field_path = path.to_vec();
-        field_path.push(key);
-        let edit = YamlEdit::at(&field_path, Some(YamlValue::Text(value)));
-        text = yaml_edit::apply_edit(&text, &edit)?;
-    }
-    Ok(text)
+    let set = |key, value| YamlEdit::at(&[path, &[key]].concat(), Some(YamlValue::Text(value)));
+    vec![set("by", author.to_owned()), set("since", since)]
 }

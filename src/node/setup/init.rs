@@ -27,7 +27,7 @@ use quorate_settings::masks::masked;
 use quorate_settings::paths::{Paths, STATE_FILE};
 use quorate_settings::{ConfigError, config_files};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::{logger, time_zone};
+use quorate_system::logger;
 use quorate_wire::state_metadata::StateMetadata;
 
 use self::network_checks::check_other_voters;
@@ -337,10 +337,8 @@ fn read_document(file: &Path) -> Result<SourceDocument, Failure> {
     };
 
     let invalid = |problem: ConfigError| Failure::new(Exit::BadData, problem.to_string());
-    let (document, zones) =
-        cluster::document_and_zones(&text, &shown, FOUNDING, FIRST_REVISION).map_err(invalid)?;
-    // Reject time zones that this machine does not know.
-    zones.check("", &text, &shown, time_zone::is_unknown).map_err(invalid)?;
+    let document = cluster::first_document(&text, &shown).map_err(invalid)?;
+    let document = document.into_revision(FOUNDING, FIRST_REVISION);
     Ok(SourceDocument { document, shown })
 }
 

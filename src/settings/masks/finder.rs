@@ -123,7 +123,7 @@ pub(crate) fn secrecy_at(top: &Mapping, path: &[Step]) -> Secrecy {
     let mut key = top.get(names[0]);
     let mut below = &names[1..];
     while let (Some(mapping), [name, rest @ ..]) = (key.and_then(|key| key.mapping), below)
-        && mapping.has_secrets()
+        && mapping.has_secrets
     {
         key = mapping.get(name);
         below = rest;

@@ -62,7 +62,7 @@ impl<'a> Field<'a> {
         // Do not quote the key if it may be the tail of a secret. For example, YAML reads
         // `{password: abc,def}` as `password: abc` and a key `def` without a value. A key is
         // therefore suspect if it directly follows a comma or has no value.
-        let follows_comma = self.source.text.contains(&format!(",{key}"));
+        let follows_comma = self.source.typed.text().contains(&format!(",{key}"));
         let may_be_split_off = *value == YamlNode::Nothing || follows_comma;
         let may_be_secret = self.may_have_secrets() && may_be_split_off;
         if !may_be_secret {

@@ -112,7 +112,7 @@ impl<'a> Field<'a> {
         if spans.tree.at(&path) != Some(self.tree) {
             return None;
         }
-        self.source.text.get(spans.value(&path)?)
+        spans.text.get(spans.value(&path)?)
     }
 
     /// Returns the value if it is a string.
@@ -209,7 +209,7 @@ impl<'a> Field<'a> {
         let span = duration::parse(&typed).map_err(|error| match error {
             duration::DurationError::NoUnit(text) => self
                 .problem(format!("{} is `{text}`, without a unit", self.name()))
-                .hint(format!("write `{text}ms`, `{text}s`, `{text}m` or `{text}h`")),
+                .hint(format!("write `{text}ms`, `{text}s`, `{text}m`, `{text}h` or `{text}d`")),
             error @ (duration::DurationError::Malformed(_)
             | duration::DurationError::TooLong(_)) => {
                 self.problem(format!("{}: {error}", self.name()))

@@ -117,7 +117,7 @@ fn typed_values_are_stored_in_the_spelling_that_earlier_releases_accept() {
 #[test]
 fn ambiguous_spellings_are_rejected() {
     for (old, new, expected) in [
-        ("dead_after: 4s", "dead_after: 4", "write `4ms`, `4s`, `4m` or `4h`"),
+        ("dead_after: 4s", "dead_after: 4", "write `4ms`, `4s`, `4m`, `4h` or `4d`"),
         ("dead_after: 4s", "dead_after: 4M", "is not a duration"),
         ("generation: 1", "generation: 010", "must be an integer"),
         ("generation: 1", "maintenance: {until: 2026-03-01 22:00:00}", "write UTC like"),
@@ -146,9 +146,7 @@ fn a_file_rewritten_by_a_yaml_1_1_tool_has_the_same_meaning() {
     let document = |text| cluster::document(text, "cluster.yaml", Position::default(), 1).unwrap();
     assert_eq!(document(after).config, document(before).config);
 
-    let pending = |text| {
-        quorate_settings::pending_members::parse_pending_members(&document(text).body).unwrap()
-    };
+    let pending = |text| cluster::ClusterDocument::of(&document(text)).pending.clone();
     assert_eq!(pending(after), pending(before));
 }
 

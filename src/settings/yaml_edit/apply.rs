@@ -1,4 +1,4 @@
-//! Applies one `TextChange` to YAML text, by replacing a single byte range.
+//! Converts one `TextChange` to the replacement of a single byte range in YAML text.
 //!
 //! Lists and mappings may be written in flow style (in brackets) or in block style (one element per
 //! line). New text follows the style and indentation of its neighbours.
@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::value::{Quotes, YamlValue};
-use super::{TextChange, YamlEditError};
+use super::{TextChange, UNUSUAL, YamlEditError};
 use crate::spans::{Spans, Step};
 use crate::yaml::YamlNode;
 
@@ -18,17 +18,8 @@ const TOP_ORDER: [&str; 8] =
 const NODE_ORDER: [&str; 8] =
     ["id", "address", "role", "priority", "key", "storage", "in_sync", "standby"];
 
-const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
 const COMMENTED: YamlEditError =
     YamlEditError::ByHand("a comment is inside the part that would change");
-
-/// Returns the text with `change` applied.
-pub(super) fn apply(spans: &Spans<'_>, change: &TextChange) -> Result<String, YamlEditError> {
-    let edit = edit(spans, change)?;
-    let mut text = spans.text.to_owned();
-    text.replace_range(edit.place, &edit.text);
-    Ok(text)
-}
 
 /// Computes the replacement that makes `change` in the text, without applying it.
 pub(super) fn edit(spans: &Spans<'_>, change: &TextChange) -> Result<Edit, YamlEditError> {

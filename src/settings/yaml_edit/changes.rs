@@ -1,7 +1,8 @@
 //! Applies the changes from a web form to cluster.yaml.
 //!
-//! Each change addresses one value by its path. The changes are merged with any edits that others
-//! have made since the form was loaded. An error carries the path of the form field at fault.
+//! Each change addresses one value by its path. An error carries the path of the form field at fault.
+//! The module `conflicts` compares the changes with what others have edited since the form was
+//! loaded.
 //!
 //! The form sees placeholders (masks) instead of secrets, so the changes are applied to the masked
 //! text:
@@ -10,20 +11,22 @@
 //! newest text ─ mask ─► changes ─► restore secrets ─► no secret uncovered or moved? ─► valid? ─► text
 //! ```
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    EditedText, FILE, YamlEdit, YamlEditError, YamlValue, apply_edit, entries, path_of, places,
-    references, resolve,
+    FILE, UNUSUAL, YamlEdit, YamlEditError, YamlValue, apply_edit, batch, entries,
+    follow_references, path_of, places, references,
 };
+use crate::cluster::{self, ClusterDocument};
+use crate::edited::{EditScope, EditedDocument};
 use crate::error::ConfigError;
 use crate::spans::{Spans, Step};
 use crate::yaml::{self, YamlNode};
-use crate::{cluster, destination, masks};
+use crate::{YamlText, destination, masks, spelling};
 
 /// The maximum number of changes in one request: one for each check that a cluster can have.
 const CHANGES_MAX: usize = 1000;
-/// The maximum number of bytes that one request may process, 100 MiB. Each change takes a pass over
+/// The maximum number of bytes that one request may process, 100 MiB. A change may take a pass over
 /// the whole file, so this allows 100 changes to a file of the maximum size, 1 MiB.
 const PROCESSED_BYTES_MAX: usize = 100 << 20;
 /// The top-level keys that keep their current values when an earlier revision of cluster.yaml is
@@ -43,12 +46,12 @@ const ACCESS_KEYS: [&str; 9] = [
 
 /// One change from a form. `set` sets the value at `path`, and `add` appends an item to the list at
 /// `path`. With neither, the value is removed.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PathChange {
-    path: Vec<PathStep>,
+    pub(super) path: Vec<PathStep>,
     set: Option<YamlValue>,
-    add: Option<YamlValue>,
+    pub(super) add: Option<YamlValue>,
 }
 
 /// One step of a path. `Name` is a mapping key or the name of a list entry. `Index` is the position
@@ -62,8 +65,8 @@ pub enum PathStep {
 /// The reason why the changes were rejected.
 #[derive(Debug)]
 pub struct ChangeError {
-    /// True if the submitted value is valid, but a concurrent edit or the layout of the file
-    /// prevents the change.
+    /// True if the submitted value is valid, but the state or the layout of the file prevents the
+    /// change.
     pub is_conflict: bool,
     /// The path of the field at fault. It is empty if the error does not concern a single field.
     pub path: Vec<PathStep>,
@@ -71,113 +74,68 @@ pub struct ChangeError {
     pub hint: Option<String>,
 }
 
-/// Applies `changes` to `now`, the current text of cluster.yaml, and validates the result. `base`
-/// is the text that the user saw when making the changes, with its secrets masked.
-pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText, ChangeError> {
-    let before = yaml::read(now, FILE)?;
-    let masked = yaml::read(&masks::masked(now), FILE)?;
-    // Apply the changes to the masked text, and remove references to removed entries.
-    let followed = references::follow_removals(&masked, merged(changes, base, now)?);
-    let EditedText { text, effects } = followed.map_err(|error| match error {
-        YamlEditError::Wrong(problem) => problem.into(),
-        YamlEditError::Absent(_) | YamlEditError::ByHand(_) => {
-            ChangeError { is_conflict: true, ..ChangeError::new(&[], error.to_string()) }
-        }
-    })?;
+/// Applies `changes` to `now`, and validates the result.
+pub fn apply(changes: &[PathChange], now: &ClusterDocument) -> Result<EditedDocument, ChangeError> {
+    let known = &now.source;
+    let (text, effects) = follow_references(known, &merged(changes, now)?)?;
+    let restored = masks::restored(&text, known, FILE).map_err(|it| ChangeError::at(&text, it))?;
 
-    let restored = masks::restored(&text, now);
     // The user may have moved a secret's placeholder (its mask) to a key that is not secret. After
     // restoring, the real secret would be shown there. Detect this by masking `restored` again: the
     // result equals the masked `text` unless a secret has stayed visible.
     //
-    // Normalize both texts first, because normalization can also move part of a secret to a key
-    // that is not masked.
-    let shown = |text: &str| {
-        as_json(&masks::masked(cluster::with_usual_entries(text, FILE).as_deref().unwrap_or(text)))
+    // Normalize both first, because normalization can also move part of a secret to a key that is
+    // not masked.
+    let shown = |text: &YamlText| {
+        let mut tree = text.tree().clone();
+        spelling::of_document(&mut tree);
+        masks::masked_tree(&tree)
     };
-    if shown(&restored) != shown(&text) {
+    if restored != text && shown(&restored) != shown(&text) {
         let message = "this would put a stored secret where it is shown: enter the value itself";
         return Err(ChangeError::new(&[], message.to_owned()));
     }
 
     // Make sure that no stored secret would be sent to another host.
-    destination::refuse_moved_masks(&text, now, FILE).map_err(|problem| ChangeError {
-        path: path_at(&text, &problem).unwrap_or_default(),
-        ..problem.into()
-    })?;
+    destination::refuse_moved_masks(&text, known, FILE).map_err(|it| ChangeError::at(&text, it))?;
 
     // Validate the result, and convert it to the canonical spelling.
-    let text = cluster::usual_spelling(&restored, FILE).map_err(|problem| ChangeError {
-        path: path_at(&restored, &problem).unwrap_or_default(),
-        ..places::name_if_unchanged(&before, &restored, problem).into()
+    let document = cluster::normalized(&restored, FILE).map_err(|problem| {
+        ChangeError::at(&restored, places::name_if_unchanged(known.tree(), &restored, problem))
     })?;
-    Ok(EditedText { text, effects })
+    Ok(EditedDocument { document, scope: EditScope::Keys(effects), file: FILE.to_owned() })
 }
 
-/// Performs the first half of [`apply`]: checks for conflicts and applies the changes. The result
-/// still has its secrets masked, and is not validated.
-pub fn merged(changes: &[PathChange], base: &str, now: &str) -> Result<String, ChangeError> {
-    if changes.len() > CHANGES_MAX {
-        return Err(ChangeError::new(&[], format!("make at most {CHANGES_MAX} changes at once")));
+/// Performs the first step of [`apply`]. The result still has its secrets masked, and is not
+/// validated.
+pub fn merged(changes: &[PathChange], now: &ClusterDocument) -> Result<YamlText, ChangeError> {
+    let most = CHANGES_MAX.min(PROCESSED_BYTES_MAX / now.text().len());
+    if changes.len() > most {
+        return Err(ChangeError::new(&[], format!("make at most {most} changes at once")));
     }
 
-    let base_tree = yaml::read(base, FILE)?;
-    let current_tree = yaml::read(now, FILE)?;
-    let mut text = masks::masked(now);
-    let mut processed_bytes = 0;
-    for (done, change) in changes.iter().enumerate() {
-        processed_bytes += text.len();
-        if processed_bytes > PROCESSED_BYTES_MAX {
-            return Err(ChangeError::new(&[], format!("make at most {done} changes at once")));
+    let edits = changes.iter().map(PathChange::edit).collect::<Result<Vec<_>, _>>()?;
+    batch::apply_all(&now.source.masked().ok_or(UNUSUAL)?, &edits).map_err(|(index, error)| {
+        ChangeError {
+            is_conflict: true,
+            ..ChangeError::new(&changes[index].path, error.to_string())
         }
-
-        // Detect a conflict with another user's edit: the value at this path has changed between
-        // `base`, which the user saw, and `now`. Adding an item to a list never conflicts.
-        let compared = step_names(up_to_first_index(&change.path));
-        let before = resolve(&base_tree, &compared).ok().and_then(|path| base_tree.at(&path));
-        let after = resolve(&current_tree, &compared).ok().and_then(|path| current_tree.at(&path));
-        let conflict =
-            |why| ChangeError { is_conflict: true, ..ChangeError::new(&change.path, why) };
-        if change.add.is_none() && before != after {
-            return Err(conflict("another edit has changed this meanwhile".to_owned()));
-        }
-
-        let edit = change.edit()?;
-        text = apply_edit(&text, &edit).map_err(|error| conflict(error.to_string()))?;
-    }
-    Ok(text)
+    })
 }
 
-/// Returns the part of `path` that must be checked for concurrent edits: everything up to and
-/// including the first list index, or the whole path if it has no index.
-///
-/// For example, a change to `checks[2].every` requires all of `checks[2]` to be unchanged, because
-/// another edit may have moved a different check to index 2.
-fn up_to_first_index(path: &[PathStep]) -> &[PathStep] {
-    match path.iter().position(|step| matches!(step, PathStep::Index(_))) {
-        Some(at) => &path[..=at],
-        None => path,
-    }
-}
-
-/// Returns the earlier revision `old`, but with the entries in `ACCESS_KEYS` (members, operators
-/// and overrides) copied verbatim from the current text `now`.
-pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
-    const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
-    let read = |text: &str| yaml::read(text, FILE).map_err(YamlEditError::Wrong);
+/// Returns the edit that goes back from `now` to the earlier revision `old`. The entries in
+/// `ACCESS_KEYS` (members, operators and overrides) are copied verbatim from `now`.
+pub fn going_back(old: &YamlText, now: &ClusterDocument) -> Result<EditedDocument, YamlEditError> {
     // Returns the byte range of a top-level entry, from its key to the end of its value.
-    let entry_range = |text: &str, key: &[Step]| {
-        let tree = read(text)?;
-        let spans = Spans::scan(text, &tree).ok_or(UNUSUAL)?;
-        Ok(spans.key(key).ok_or(UNUSUAL)?.start..spans.value(key).ok_or(UNUSUAL)?.end)
+    let entry_range = |text: &YamlText, name: &str| {
+        let key = path_of(&[name]);
+        let spans = text.spans()?;
+        Some(spans.key(&key)?.start..spans.value(&key)?.end)
     };
 
-    let mut text = old.to_owned();
-    let before = read(old)?;
-    let present = read(now)?;
+    let mut text = old.clone();
     for name in ACCESS_KEYS {
-        let key = path_of(&[name]);
-        match (before.at(&key), present.at(&key)) {
+        match (old.tree().get(name), now.source.tree().get(name)) {
             (earlier, wanted) if earlier == wanted => {}
             (_, None) => text = apply_edit(&text, &YamlEdit::at(&[name], None))?,
             (earlier, wanted) => {
@@ -189,22 +147,25 @@ pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
 
                 // Copy the entry's text from the current file into the old revision. Then verify
                 // that it still parses to the same value there.
-                text.replace_range(entry_range(&text, &key)?, &now[entry_range(now, &key)?]);
-                if read(&text)?.at(&key) != wanted {
+                let entry = &now.text()[entry_range(&now.source, name).ok_or(UNUSUAL)?];
+                let mut copy = text.text().to_string();
+                copy.replace_range(entry_range(&text, name).ok_or(UNUSUAL)?, entry);
+                text = YamlText::read(&copy, FILE)?;
+                if text.tree().get(name) != wanted {
                     return Err(UNUSUAL);
                 }
             }
         }
     }
-    Ok(text)
+    let text = references::undo_renames(now.source.tree(), &text)?;
+    Ok(EditedDocument::of_whole_file(now, &text, FILE)?)
 }
 
-/// Converts YAML text to JSON with the same key order, or to `null` if it cannot be parsed.
-/// Fractions and negative numbers become strings, which is how a form sends them.
-pub fn as_json(text: &str) -> String {
-    let tree = yaml::read(text, FILE).unwrap_or(YamlNode::Nothing);
-    let mut shown = tree.clone();
-    if let Some(spans) = Spans::scan(text, &tree) {
+/// Converts YAML to JSON with the same key order. Fractions and negative numbers become strings,
+/// which is how a form sends them.
+pub fn as_json(text: &YamlText) -> String {
+    let mut shown = text.tree().clone();
+    if let Some(spans) = text.spans() {
         spell_numbers(&mut shown, &[], &spans);
     }
     json(&shown)
@@ -254,9 +215,9 @@ pub fn json(tree: &YamlNode) -> String {
 }
 
 /// Returns the path of the value in `text` at which `problem` is located.
-fn path_at(text: &str, problem: &ConfigError) -> Option<Vec<PathStep>> {
-    let (tree, path) = places::locate(text, problem)?;
-    let name = tree.at(places::entry_of(&path)).map_or("", entries::name_of);
+fn path_at(text: &YamlText, problem: &ConfigError) -> Option<Vec<PathStep>> {
+    let path = places::locate(text, problem)?;
+    let name = text.tree().at(places::entry_of(&path)).map_or("", entries::name_of);
     let steps = path.into_iter().enumerate().map(|(depth, step)| match step {
         Step::Key(key) | Step::Name(key) => PathStep::Name(key),
         // The web form identifies an entry of a top-level list by its name, if it has one.
@@ -267,7 +228,7 @@ fn path_at(text: &str, problem: &ConfigError) -> Option<Vec<PathStep>> {
 }
 
 /// Converts `path` to the strings that `YamlEdit::At` and `resolve` take.
-fn step_names(path: &[PathStep]) -> Vec<String> {
+pub(super) fn step_names(path: &[PathStep]) -> Vec<String> {
     let word = |step: &PathStep| match step {
         PathStep::Name(name) => name.clone(),
         PathStep::Index(index) => index.to_string(),
@@ -300,6 +261,22 @@ impl ChangeError {
     fn new(path: &[PathStep], message: String) -> Self {
         Self { is_conflict: false, path: path.to_vec(), message, hint: None }
     }
+
+    /// Converts `problem`, which is located in `text`, to an error at the field for that place.
+    pub fn at(text: &YamlText, problem: ConfigError) -> Self {
+        Self { path: path_at(text, &problem).unwrap_or_default(), ..problem.into() }
+    }
+}
+
+impl From<YamlEditError> for ChangeError {
+    fn from(error: YamlEditError) -> Self {
+        match error {
+            YamlEditError::Wrong(problem) => problem.into(),
+            YamlEditError::Absent(_) | YamlEditError::ByHand(_) => {
+                Self { is_conflict: true, ..Self::new(&[], error.to_string()) }
+            }
+        }
+    }
 }
 
 impl From<ConfigError> for ChangeError {
@@ -312,6 +289,15 @@ impl<'de> Deserialize<'de> for YamlValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Self::of(&yaml::deserialize(deserializer)?).map(Self::without_needless_quotes);
         value.ok_or_else(|| serde::de::Error::custom("null, fractions and negative numbers"))
+    }
+}
+
+impl Serialize for PathStep {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Name(name) => serializer.serialize_str(name),
+            Self::Index(index) => serializer.serialize_u64(*index),
+        }
     }
 }
 

@@ -2,17 +2,18 @@
 //! builds a complete cluster.yaml from a partial file that has only checks and other monitoring
 //! keys.
 
-use super::{FILE, TextChange, YamlEdit, YamlEditError, YamlValue, apply_edit, ordered, path_of};
+use super::{TextChange, YamlEdit, YamlEditError, YamlValue, apply_edit, path_of};
+use crate::cluster::ClusterDocument;
 use crate::kind::FileKind;
 use crate::masks::restored;
 use crate::spans::Step;
-use crate::yaml::{self, YamlNode};
-use crate::{ConfigError, cluster, destination};
+use crate::yaml::YamlNode;
+use crate::{ConfigError, YamlText, cluster, destination};
 
 /// Returns the entries of `list`, each with its name. A string entry is its own name, and a single
 /// string counts as a list with one entry.
 pub fn named<'a>(tree: &'a YamlNode, list: &str) -> Vec<(&'a str, &'a YamlNode)> {
-    let items = match tree.at(&path_of(&[list])) {
+    let items = match tree.get(list) {
         Some(YamlNode::List(items)) => items.as_slice(),
         Some(one @ YamlNode::Text(_)) => std::slice::from_ref(one),
         _ => &[],
@@ -23,7 +24,7 @@ pub fn named<'a>(tree: &'a YamlNode, list: &str) -> Vec<(&'a str, &'a YamlNode)>
 /// Returns the `name` or `id` of an entry, or the entry itself if it is a string. The result is
 /// empty if the entry has no name.
 pub fn name_of(entry: &YamlNode) -> &str {
-    let name = ["name", "id"].iter().find_map(|key| entry.at(&path_of(&[key]))).unwrap_or(entry);
+    let name = ["name", "id"].iter().find_map(|key| entry.get(key)).unwrap_or(entry);
     if let YamlNode::Text(name) = name { name } else { "" }
 }
 
@@ -33,7 +34,7 @@ pub fn name_of(entry: &YamlNode) -> &str {
 /// window is ignored, because it is only a description.
 pub fn position(tree: &YamlNode, list: &str, wanted: &YamlNode) -> Option<usize> {
     let without_title = |entry: &YamlNode| {
-        let mut entry = ordered(entry.clone());
+        let mut entry = entry.clone();
         if let YamlNode::Table(keys) = &mut entry {
             keys.retain(|(key, _)| key != "title");
         }
@@ -41,7 +42,7 @@ pub fn position(tree: &YamlNode, list: &str, wanted: &YamlNode) -> Option<usize>
     };
 
     named(tree, list).iter().position(|(name, entry)| match name_of(wanted) {
-        "" => without_title(entry) == without_title(wanted),
+        "" => without_title(entry).is_equivalent(&without_title(wanted)),
         wanted => *name == wanted,
     })
 }
@@ -96,9 +97,10 @@ pub(super) fn remove(tree: &YamlNode, list: &str, name: &str) -> Option<TextChan
 pub fn complete(
     text: &str,
     file: &str,
-    committed: &str,
-) -> Result<(String, Vec<String>), ConfigError> {
-    let tree = yaml::read(text, file)?;
+    committed: &YamlText,
+) -> Result<(ClusterDocument, Vec<String>), ConfigError> {
+    let given = cluster::user_text(text, file)?;
+    let tree = given.tree();
 
     // If the text is only a list of checks, prepend the line `checks:` and parse it again. Adjust
     // the line number of any error for that added line.
@@ -120,17 +122,17 @@ pub fn complete(
         ConfigError::new(file, "the file has no checks")
             .hint("write a list such as `- {name: db, tcp: \"10.0.0.5:5432\"}`")
     };
-    let YamlNode::Table(keys) = &tree else { return Err(no_checks()) };
+    let YamlNode::Table(keys) = tree else { return Err(no_checks()) };
     let names: Vec<String> =
-        named(&tree, "checks").into_iter().map(|(name, _)| name.to_owned()).collect();
+        named(tree, "checks").into_iter().map(|(name, _)| name.to_owned()).collect();
     if names.is_empty() {
         return Err(no_checks());
     }
 
     // Unless the text is a whole cluster.yaml, add the missing parts.
-    let mut body = text.to_owned();
+    let mut body = given.clone();
     if FileKind::of(keys) != FileKind::Cluster {
-        for edit in missing(&tree, &yaml::read(committed, FILE)?) {
+        for edit in missing(tree, committed.tree()) {
             let refusal = |error: YamlEditError| ConfigError::new(file, error.to_string());
             body = apply_edit(&body, &edit).map_err(refusal)?;
         }
@@ -139,7 +141,8 @@ pub fn complete(
     // The text may contain placeholders (masks) for secrets. Check that no secret would be sent to
     // a different host, and then restore the secrets from `committed`.
     destination::refuse_moved_masks(&body, committed, file)?;
-    Ok((cluster::usual_spelling(&restored(&body, committed), file)?, names))
+    let document = cluster::normalized(&restored(&body, committed, file)?, file)?;
+    Ok((document, names))
 }
 
 /// Returns the edits that turn the partial file `part` into a valid cluster.yaml. The edits copy

@@ -3,9 +3,9 @@
 
 use super::FILE;
 use super::entries::named;
-use crate::ConfigError;
-use crate::spans::{Spans, Step};
-use crate::yaml::{self, YamlNode};
+use crate::spans::Step;
+use crate::yaml::YamlNode;
+use crate::{ConfigError, YamlText};
 
 /// The keys whose value can identify an entry in a message, in order of preference.
 const LABELS: [&str; 7] = ["name", "id", "title", "monthly", "weekly", "daily", "from"];
@@ -27,12 +27,20 @@ pub(super) fn describe(tree: &YamlNode, entry: &[Step]) -> String {
         return format!("`{list}`");
     };
 
-    let noun = if list == "silences" { "maintenance window" } else { list.trim_end_matches('s') };
-    format!("the {noun} `{label}`")
+    format!("the {} `{label}`", noun_of(list))
+}
+
+/// Returns the word for one entry of the top-level `list`.
+pub(crate) fn noun_of(list: &str) -> &str {
+    match list {
+        "silences" => "maintenance window",
+        "invites" => "invitation",
+        _ => list.trim_end_matches('s'),
+    }
 }
 
 /// Returns the value of the first key of `LABELS` that `entry` has.
-fn label_of(entry: &YamlNode) -> Option<&str> {
+pub(crate) fn label_of(entry: &YamlNode) -> Option<&str> {
     LABELS.iter().find_map(|key| named(entry, key).first().map(|(text, _)| *text))
 }
 
@@ -40,12 +48,13 @@ fn label_of(entry: &YamlNode) -> Option<&str> {
 /// message. The user would otherwise look for the error in the entry that they edited.
 ///
 /// `before` is the tree before the edit, and `text` is the edited file.
-pub(super) fn name_if_unchanged(
+pub(crate) fn name_if_unchanged(
     before: &YamlNode,
-    text: &str,
+    text: &YamlText,
     problem: ConfigError,
 ) -> ConfigError {
-    let Some((tree, path)) = locate(text, &problem) else { return problem };
+    let Some(path) = locate(text, &problem) else { return problem };
+    let tree = text.tree();
     let entry = entry_of(&path);
     let is_unchanged = match entry {
         // Check whether the entry was in the list before the edit. The edit may have moved it to
@@ -60,25 +69,23 @@ pub(super) fn name_if_unchanged(
         return problem;
     }
 
-    ConfigError {
-        message: format!("in {}: {}", describe(&tree, entry), problem.message),
-        ..problem
-    }
+    ConfigError { message: format!("in {}: {}", describe(tree, entry), problem.message), ..problem }
 }
 
-/// Parses `text`, and returns its tree and the path of the value at which `problem` is located.
+/// Returns the path of the value in `text` at which `problem` is located.
 ///
 /// A mapping without braces starts at the same position as its first key. If `problem` points
 /// there, the result is the path of the mapping, not that of the key.
-pub(super) fn locate(text: &str, problem: &ConfigError) -> Option<(YamlNode, Vec<Step>)> {
+pub(super) fn locate(text: &YamlText, problem: &ConfigError) -> Option<Vec<Step>> {
+    let tree = text.tree();
+    let spans = text.spans()?;
+    let text = spans.text;
+
     // Convert the line and column, which count from 1, to a byte offset.
     let line_start =
         text.split_inclusive('\n').take(problem.line? - 1).map(str::len).sum::<usize>();
     let (offset_in_line, _) = text[line_start..].char_indices().nth(problem.column? - 1)?;
     let offset = line_start + offset_in_line;
-
-    let tree = yaml::read(text, FILE).ok()?;
-    let spans = Spans::scan(text, &tree)?;
 
     // Descend to the innermost value that contains `offset`. In each list or mapping, that is the
     // first child that does not end before `offset`. Stop at a scalar, or when `offset` is at or
@@ -103,5 +110,5 @@ pub(super) fn locate(text: &str, problem: &ConfigError) -> Option<(YamlNode, Vec
         let step = children.into_iter().find(ends_at_or_after_offset)?;
         path.push(step);
     }
-    Some((tree, path))
+    Some(path)
 }

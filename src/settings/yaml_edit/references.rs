@@ -5,19 +5,17 @@
 //! references to it are removed too. The edit is rejected if that would leave a check with no
 //! contact to alert, or with no node to run its probe.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::entries::named;
 use super::{
-    EditedText, FILE, TextChange, YamlEdit, YamlEditError, YamlValue, apply, ordered, path_of,
-    places, respell,
+    FILE, TextChange, UNUSUAL, YamlEdit, YamlEditError, YamlValue, batch, places, respell,
 };
+use crate::edited::SideEffect;
 use crate::reader::Respelling;
-use crate::spans::{Spans, Step};
-use crate::yaml::{self, YamlNode};
-use crate::{ConfigError, names};
-
-const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
+use crate::spans::Step;
+use crate::yaml::YamlNode;
+use crate::{ConfigError, YamlText, names};
 
 /// The kind of thing that a name refers to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,9 +69,9 @@ struct Mention<'a> {
 /// the tree before the edit.
 pub(super) fn follow_rename(
     before: &YamlNode,
-    text: String,
+    text: YamlText,
     edit: &YamlEdit,
-) -> Result<String, YamlEditError> {
+) -> Result<YamlText, YamlEditError> {
     // A rename is an edit that sets `LIST.OLD.name` to a string.
     let YamlEdit::At(steps, Some(YamlValue::Word(new) | YamlValue::Text(new))) = edit else {
         return Ok(text);
@@ -92,14 +90,15 @@ pub(super) fn follow_rename(
 /// the tree before the edit.
 pub(super) fn follow_removals(
     before: &YamlNode,
-    mut text: String,
-) -> Result<EditedText, YamlEditError> {
+    edited: &YamlText,
+) -> Result<(YamlText, Vec<SideEffect>), YamlEditError> {
     let known = defined(before);
-    let after = read(&text)?;
+    let after = edited.tree();
+    let removed = removed_names(&known, after);
+    let mut text = edited.clone();
     let mut effects = Vec::new();
-    let removed = removed_names(&known, &after);
     if removed.is_empty() {
-        return Ok(EditedText { text, effects });
+        return Ok((text, effects));
     }
 
     // A group has no entry of its own, and exists only as long as some check names it in `group`.
@@ -111,31 +110,84 @@ pub(super) fn follow_removals(
         }
         // Treat the group `old` as renamed if all its checks have moved to one group with a new
         // name.
-        let Some(new) = common_group(before, &after, old) else { continue };
+        let Some(new) = common_group(before, after, old) else { continue };
         if known.contains(&(Referent::Group, new)) {
             continue;
         }
         let renamed = rename(&text, &known, (Referent::Group, old), new)?;
         if renamed != text {
-            effects.push(format!("the maintenance windows of the group `{old}` now name `{new}`"));
+            let sentence = format!("the maintenance windows of the group `{old}` now name `{new}`");
+            effects.push(SideEffect::Reference(sentence));
             text = renamed;
         }
     }
 
-    let mut tree = read(&text)?;
-    let removal = Removal::of(&tree, &known, &removed);
+    let removal = Removal::of(text.tree(), &known, &removed);
     removal.refuse_last_of_list()?;
     effects.extend(removal.effects());
 
     // Repeat until no dangling reference is left. Each round removes at least one, so the loop
     // ends.
     loop {
-        let changes = Removal::of(&tree, &known, &removed).changes()?;
+        let changes = Removal::of(text.tree(), &known, &removed).changes()?;
         if changes.is_empty() {
-            return Ok(EditedText { text, effects });
+            return Ok((text, effects));
         }
-        (text, tree) = apply_independent(&text, &tree, &changes)?;
+        (text, _) = batch::apply_independent(&text, &changes)?;
     }
+}
+
+/// Removes a leftover `was` from the edited `text` if another entry has the same `was`, which the
+/// parser would refuse. `before` is the tree before the edit.
+///
+/// If an entry has that name before the edit, the new `was` declares its rename, and the stored one
+/// is the leftover. Otherwise both are leftovers, and the stored one stays. So a file that has both
+/// can be applied twice with the same result.
+pub(crate) fn drop_leftover_was(
+    before: &YamlNode,
+    text: &YamlText,
+) -> Result<YamlText, YamlEditError> {
+    let mut removals = Vec::new();
+    for list in ["checks", "contacts"] {
+        let mut claimants = BTreeMap::<&str, Vec<&str>>::new();
+        for (name, entry) in named(text.tree(), list) {
+            if let Some(was) = text_of(entry, "was").filter(|was| *was != name) {
+                claimants.entry(was).or_default().push(name);
+            }
+        }
+
+        for (was, names) in claimants.into_iter().filter(|(_, names)| names.len() > 1) {
+            let stored = named(before, list);
+            let is_rename = stored.iter().any(|(name, _)| *name == was);
+            let holder = stored.iter().find(|(_, entry)| text_of(entry, "was") == Some(was));
+            let Some((holder, _)) = holder else { continue };
+
+            let leftovers = names.into_iter().filter(|name| (name == holder) == is_rename);
+            removals.extend(leftovers.map(|name| YamlEdit::at(&[list, name, "was"], None)));
+        }
+    }
+    batch::apply_all(text, &removals).map_err(|(_, error)| error)
+}
+
+/// Adds `was` to each entry of the earlier revision `old` that has been renamed in the tree `now`. So
+/// the entry keeps its history when that revision is restored.
+pub(super) fn undo_renames(now: &YamlNode, old: &YamlText) -> Result<YamlText, YamlEditError> {
+    let mut edits = Vec::new();
+    for list in ["checks", "contacts"] {
+        let [current, earlier]: [BTreeMap<_, _>; 2] =
+            [now, old.tree()].map(|tree| named(tree, list).into_iter().collect());
+
+        for (name, entry) in current.iter().filter(|(name, _)| !earlier.contains_key(*name)) {
+            let was = text_of(entry, "was");
+            if let Some(was) =
+                was.filter(|it| earlier.contains_key(it) && !current.contains_key(it))
+            {
+                let name = YamlValue::Text((*name).to_owned());
+                edits.push(YamlEdit::at(&[list, was, "was"], Some(name)));
+            }
+        }
+    }
+    batch::apply_all(old, &edits).map_err(|(_, error)| error)
 }
 
 /// Returns the names that an edit has removed: those in `known` that the edited tree `after` does
@@ -150,7 +202,7 @@ fn removed_names<'a>(known: &Names<'a>, after: &'a YamlNode) -> Names<'a> {
     // The key `forced` shows that the cluster was rebuilt by a forced recovery. The nodes that were
     // lost are then missing from `nodes`, but may rejoin later. So keep the references to missing
     // nodes.
-    let is_recovered = after.at(&path_of(&["forced"])).is_some();
+    let is_recovered = after.get("forced").is_some();
     if is_recovered {
         removed.retain(|(referent, _)| *referent != Referent::Node);
     }
@@ -240,7 +292,7 @@ impl<'a> Removal<'a> {
     }
 
     /// Describes the changes that the removal causes, one sentence each.
-    fn effects(&self) -> Vec<String> {
+    fn effects(&self) -> Vec<SideEffect> {
         let (windows, mut others): (Vec<_>, Vec<_>) =
             self.dangling.iter().partition(|mention| self.empties_window(mention));
         others.sort_by_key(|mention| (mention.name, mention.keys));
@@ -254,13 +306,16 @@ impl<'a> Removal<'a> {
                 [_, key] => format!("`{key}` of {}", self.owners(group.iter().copied())),
                 keys => format!("`{}`", keys.join(".")),
             };
-            effects.push(format!("`{}` is taken out of {place}", group[0].name));
+            let sentence = format!("`{}` is taken out of {place}", group[0].name);
+            effects.push(SideEffect::Reference(sentence));
         }
 
         // A maintenance window that names several removed checks is reported only once.
         for mention in windows {
             let window = places::describe(self.tree, mention.owner());
-            let effect = format!("{window} is removed, since it covers nothing else");
+            let effect = SideEffect::LostWindow(format!(
+                "{window} is removed, since it covers nothing else"
+            ));
             if !effects.contains(&effect) {
                 effects.push(effect);
             }
@@ -297,46 +352,6 @@ impl Mention<'_> {
     }
 }
 
-/// Applies a batch of `changes` to `text`, and returns the new text and tree. At most one change is
-/// applied to each list or mapping. The caller must repeat the call for the rest.
-///
-/// Changes to different checks go into the same batch, so a few calls suffice even for many checks.
-fn apply_independent(
-    text: &str,
-    tree: &YamlNode,
-    changes: &[TextChange],
-) -> Result<(String, YamlNode), YamlEditError> {
-    let spans = Spans::scan(text, tree).ok_or(UNUSUAL)?;
-    let mut edits: Vec<(apply::Edit, &TextChange)> = Vec::new();
-    for change in changes {
-        if edits.iter().all(|(_, other)| other.path() != change.path()) {
-            edits.push((apply::edit(&spans, change)?, change));
-        }
-    }
-    edits.sort_by_key(|(edit, _)| edit.place.start);
-
-    let mut after = text.to_owned();
-    let mut expected = tree.clone();
-    // The offset at which the most recently applied edit starts.
-    let mut edited_from = text.len();
-    // Apply the edits from the end, so that the offsets stay valid. An edit that overlaps another
-    // one is left for the next pass.
-    for (edit, change) in edits.into_iter().rev() {
-        if edit.place.end <= edited_from {
-            edited_from = edit.place.start;
-            after.replace_range(edit.place, &edit.text);
-            change.apply_to(&mut expected);
-        }
-    }
-
-    // Verify that the text has changed in the same way as the tree.
-    let Ok(actual) = read(&after) else { return Err(UNUSUAL) };
-    if ordered(actual.clone()) != ordered(expected) {
-        return Err(UNUSUAL);
-    }
-    Ok((after, actual))
-}
-
 /// Finds the checks that belonged to the group `old` before the edit, and returns the group to
 /// which they belong after it. Returns `None` unless they are all in the same group.
 fn common_group<'a>(before: &YamlNode, after: &'a YamlNode, old: &str) -> Option<&'a str> {
@@ -369,13 +384,12 @@ fn text_of<'a>(entry: &'a YamlNode, key: &str) -> Option<&'a str> {
 
 /// Replaces every reference to `old` in `text` by `new`, and keeps any `+` or `-` prefix.
 fn rename(
-    text: &str,
+    text: &YamlText,
     known: &Names<'_>,
     old: (Referent, &str),
     new: &str,
-) -> Result<String, YamlEditError> {
-    let tree = read(text)?;
-    let found = mentions(&tree, REFERENCES, known).into_iter();
+) -> Result<YamlText, YamlEditError> {
+    let found = mentions(text.tree(), REFERENCES, known).into_iter();
     let respellings: Vec<_> = found
         .filter(|mention| (mention.referent, mention.name) == old)
         .map(|mention| Respelling {
@@ -384,13 +398,9 @@ fn rename(
         })
         .collect();
     if respellings.is_empty() {
-        return Ok(text.to_owned());
+        return Ok(text.clone());
     }
     respell(text, &respellings).ok_or(UNUSUAL)
-}
-
-fn read(text: &str) -> Result<YamlNode, YamlEditError> {
-    yaml::read(text, FILE).map_err(YamlEditError::Wrong)
 }
 
 /// Returns all names that `tree` defines.
@@ -438,7 +448,7 @@ fn visit_texts<'a>(
             path.pop();
         }
     } else if let Some((key, rest)) = keys.split_first() {
-        let Some(inner) = node.at(&path_of(&[key])) else { return };
+        let Some(inner) = node.get(key) else { return };
         path.push(Step::Key((*key).to_owned()));
         visit_texts(inner, rest, path, visit);
         path.pop();

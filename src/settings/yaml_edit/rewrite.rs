@@ -5,9 +5,10 @@
 
 use super::apply::{self, Edit};
 use super::{TextChange, YamlValue, value};
+use crate::YamlText;
 use crate::error::ConfigError;
 use crate::spans::{Spans, Step};
-use crate::yaml::{self, YamlNode};
+use crate::yaml::YamlNode;
 
 /// The maximum number of editing rounds, which ensures that the loop ends. Each round changes one
 /// key of each mapping, and real files need far fewer rounds.
@@ -15,15 +16,22 @@ const ROUNDS_MAX: usize = 200;
 
 /// Edits `text` so that it parses to the tree `wanted`. If one key must be removed from a mapping
 /// and another added, the old key is renamed in place, and so keeps its line and comment.
-pub(crate) fn rewrite(text: &str, file: &str, wanted: &YamlNode) -> Result<String, ConfigError> {
+pub(crate) fn rewrite(
+    text: &YamlText,
+    file: &str,
+    wanted: &YamlNode,
+) -> Result<YamlText, ConfigError> {
     let problem =
         ConfigError::new(file, "earlier releases do not accept the spelling of this entry")
             .hint("write its keys and values as the manual does, or remove the comments within it");
 
-    let mut text = text.to_owned();
+    let mut current = text.clone();
     for _ in 0..ROUNDS_MAX {
-        let Ok(tree) = yaml::read(&text, file) else { break };
-        let Some(spans) = Spans::scan(&text, &tree) else { break };
+        if current.tree() == wanted {
+            return Ok(current);
+        }
+        let Some(spans) = current.spans() else { break };
+        let text = spans.text;
 
         let mut path = Vec::new();
         let mut edits = Vec::new();
@@ -31,7 +39,7 @@ pub(crate) fn rewrite(text: &str, file: &str, wanted: &YamlNode) -> Result<Strin
             return Err(problem.at(spans.location(&path)));
         }
         if edits.is_empty() {
-            return Ok(text);
+            return Ok(current);
         }
 
         // Apply the edits. They are in the order of the text.
@@ -41,7 +49,9 @@ pub(crate) fn rewrite(text: &str, file: &str, wanted: &YamlNode) -> Result<Strin
             after.extend([text.get(copied_up_to..place.start).unwrap_or_default(), new]);
             copied_up_to = place.end;
         }
-        text = after + &text[copied_up_to..];
+        after += &text[copied_up_to..];
+        let Ok(edited) = YamlText::read(&after, file) else { break };
+        current = edited;
     }
     Err(problem)
 }
@@ -52,9 +62,9 @@ pub(crate) fn rewrite(text: &str, file: &str, wanted: &YamlNode) -> Result<Strin
 /// When one key is removed and another added, [`rewrite`] renames the old key, so the new key
 /// inherits its comment. This function avoids that: it adds the new keys in a first pass, and
 /// removes the old keys in a second.
-pub(crate) fn update(text: &str, wanted: &YamlNode) -> Option<String> {
+pub(crate) fn update(text: &YamlText, wanted: &YamlNode) -> Option<YamlText> {
     let mut with_old_keys = wanted.clone();
-    restore_keys(&mut with_old_keys, &yaml::read(text, "").ok()?);
+    restore_keys(&mut with_old_keys, text.tree());
     rewrite(&rewrite(text, "", &with_old_keys).ok()?, "", wanted).ok()
 }
 

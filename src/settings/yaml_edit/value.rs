@@ -178,9 +178,12 @@ fn plain(text: &str) -> Option<String> {
         return None;
     }
 
-    // Without quotes, a text such as `true` or `12` would parse as another type.
-    let parsed = yaml::read(text, "").ok()?;
-    (parsed == YamlNode::Text(text.to_owned())).then(|| text.to_owned())
+    // Without quotes, a text such as `true` or `12` would parse as another type. Of the words
+    // that begin with a letter, only three have a meaning (YAML 1.2.2, section 10.3.2).
+    let is_keyword = ["true", "false", "null"].iter().any(|word| word.eq_ignore_ascii_case(text));
+    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic()) && !is_keyword;
+    let is_string = is_word || yaml::read(text, "").ok()? == YamlNode::Text(text.to_owned());
+    is_string.then(|| text.to_owned())
 }
 
 /// Formats `text` as a double-quoted YAML string.

@@ -16,6 +16,9 @@ export const withCode = text => text.split('`').map((part, index) => index % 2 ?
 /** A clause of the node as a sentence. A file name keeps its case. */
 export const asSentence = part => (/^[\w-]+\./.test(part) ? part : sentence(part)).replace(/\.?$/, '.');
 
+/** A list of clauses of the node, or nothing if there are none. */
+export const sentences = clauses => clauses.length > 0 && h('ul.effects', clauses.map(clause => h('li', withCode(asSentence(clause)))));
+
 export function explain(error) {
   if (!(error instanceof Refusal)) {
     return `The node did not answer (${error.message}). Check whether the change was made before you try again.`;
@@ -55,7 +58,7 @@ export function action(label, work, { about, isPrimary } = {}) {
 
 /**
  * A form with a button for each of `buttons`, which maps labels to functions; Enter chooses the
- * first. `place` may show an error at its field, and returns whether it did.
+ * first. `place` may show an error at its field, and returns whether it did. It may also reject with an error to show instead.
  */
 export function form(content, buttons, { place, more } = {}) {
   const problem = h('p.problem', { role: 'alert', tabindex: -1 });
@@ -71,8 +74,9 @@ export function form(content, buttons, { place, more } = {}) {
     try {
       await buttons[submitter.textContent]();
     } catch (error) {
-      if (!await place?.(error)) {
-        show(problem, withCode(explain(error)));
+      const unplaced = await Promise.resolve(place?.(error)).then(isPlaced => !isPlaced && error, other => other);
+      if (unplaced) {
+        show(problem, withCode(explain(unplaced)));
         problem.scrollIntoView({ block: 'center' });
       }
     }
@@ -97,6 +101,8 @@ export function openDialog(title, content, buttons = {}, place) {
   const more = button(Object.keys(buttons).length ? 'Cancel' : 'Close', close);
   byId('dialog').replaceChildren(h('h2', { id: 'dialog-title' }, title), form(content, all, { place, more }));
   if (!byId('dialog').open) byId('dialog').showModal();
+  // The browser has scrolled to the control with the focus, which may lie below a long text.
+  byId('dialog').scrollTop = 0;
 }
 
 /** A button that asks before it runs `work`. */

@@ -2,35 +2,29 @@
 
 import { rememberBeat, tokenOf } from './beat.js';
 import { contactsOf, groupsOf, listOf, namesOf, oneOf, someOf, textsOf, visibilityField } from './choices.js';
-import { asSentence, explain, openDialog, withCode } from './dialog.js';
+import { asSentence, explain, openDialog, sentences } from './dialog.js';
 import { h, show } from './dom.js';
 import { mappingField } from './fields.js';
 import { abridged, count } from './format.js';
-import { isMapping, isSame, labelled } from './inputs.js';
+import { isSame, labelled } from './inputs.js';
 import { pill, probeList } from './parts.js';
 import { Refusal, request } from './requests.js';
+import { beginSigns, hasMasks } from './secrets.js';
 import { currentDocument, edit, post } from './session.js';
 import { checkPath, navigate, route } from './store.js';
 
-const NOUNS = { checks: 'check', contacts: 'contact' };
+const NOUNS = { checks: 'check', contacts: 'contact', pages: 'page' };
 /** Most names in the question before a removal. */
 const NAMES_MAX = 30;
 /** How the warning about a redirect begins, as in the probe's http.rs. */
 const OTHER_HOST = 'it redirects to another host';
 
 /** The value at a path of the API, in which an entry of a list is its name or its index. */
-export const valueAt = (tree, path) => path.reduce((value, step) =>
+const valueAt = (tree, path) => path.reduce((value, step) =>
   Array.isArray(value) && typeof step === 'string' ? value.find(entry => `${entry.name ?? entry.id ?? entry}` === step) : value?.[step], tree);
 
-/** The changes that rename an entry. The node replaces the references to it. */
-const renaming = (section, old, name) => [{ path: [section, old, 'was'], set: old }, { path: [section, old, 'name'], set: name }];
-
-/** A value without the punctuation of JSON. */
-const inWords = value => isMapping(value) ? Object.entries(value).map(([name, inner]) => `${name}: ${inWords(inner)}`).join('; ')
-  : Array.isArray(value) ? value.map(inWords).join(', ') || 'none' : `${value}`;
-
-/** `outcome`, and what else the node has changed for that edit. */
-const withEffects = (outcome, { effects = [] }) => [outcome, ...effects.map(asSentence)].join(' ');
+/** `outcome`, and what else the node has changed for that edit. The operator has agreed to lost windows beforehand. */
+export const withEffects = (outcome, { review }) => [outcome, ...[...review.references, ...review.publications].map(asSentence)].join(' ');
 
 /** A generated form for the value at `path`, on the newest cluster.yaml. */
 export class Draft {
@@ -41,6 +35,7 @@ export class Draft {
 
   /** A field that depends on others may set `onInput`. */
   build(mapping, pairs, context) {
+    beginSigns(pairs);
     this.field = mappingField(mapping, pairs, { declarations: this.declarations, stored: path => valueAt(this.tree, path), ...context });
     for (const type of ['input', 'change']) this.field.node.addEventListener(type, () => this.onInput?.());
     this.onInput?.();
@@ -50,29 +45,39 @@ export class Draft {
   send(endpoint, changes, more) {
     const missing = this.field.missing();
     if (missing) throw new Refusal(422, { reason: 'this is required', path: [...this.path, missing] });
-    this.sent = changes;
-    return post(endpoint, { base: this.revision, changes, ...more });
+    return post(endpoint, { base: this.revision, changes, shown: this.shown, ...more });
   }
 
   fail(path, message) {
-    const isOwn = this.path.every((step, index) => step === path[index] || index === 1 && path[1] === this.field.read().name);
+    const isOwn = this.path.every((step, index) => step === path[index] || index === 1 && [this.field.read().name, this.newName].includes(path[1]));
     return isOwn && this.field.fail(path.slice(this.path.length), message);
   }
 
-  /** Shows an error at its field. After a conflict, all values that somebody else changed are shown. */
+  /** Shows an error at its field. Resolves to whether there is one. */
   place = async error => {
-    if (!error.body?.path) return false;
-    if (error.status !== 409) return this.fail(error.body.path, explain(error));
-    const newest = await currentDocument().catch(() => null);
-    if (!newest || valueAt(newest.tree, this.path) === undefined) return false;
-    const conflicts = this.sent.map(change => change.path).filter(path => !isSame(valueAt(this.tree, path), valueAt(newest.tree, path)));
-    const shown = conflicts.filter(path => {
-      const theirs = valueAt(newest.tree, path);
-      return this.fail(path, `Another operator has just ${theirs === undefined ? 'removed this' : `changed this to “${inWords(theirs)}”`}. Save again to replace that.`);
-    });
-    Object.assign(this, { revision: newest.revision, tree: newest.tree });
-    return shown.length > 0;
+    if (error.body?.conflicts) return this.showConflicts(error.body);
+    return Boolean(error.body?.path) && this.fail(error.body.path, explain(error));
   };
+
+  /** Shows what others have changed up to `revision`, so that the next request may replace it. */
+  async showConflicts({ conflicts, revision }) {
+    this.tree = (await post('/revision', { revision })).tree;
+    const removal = conflicts.find(conflict => conflict.is_removed && isSame(conflict.path, this.path));
+    if (removal) {
+      Object.assign(this, { revision, isRemoved: true, shown: undefined, newName: undefined });
+      const steps = hasMasks(this.field.read()) ? 'its secrets were removed with it: enter them, and save again' : 'save again';
+      throw new Refusal(409, { reason: removal.reason, hint: `${steps} to add it anew` });
+    }
+    this.shown = { revision, paths: conflicts.map(conflict => conflict.path) };
+    const others = conflicts.flatMap(({ path, reason, new_name: newName }) => {
+      this.newName = newName ?? this.newName;
+      if (newName) return `${asSentence(reason)} Save again to make your changes there.`;
+      const text = `${asSentence(reason)} Save again to replace that.`;
+      return this.fail(path, text) ? [] : `At \`${path.join('.')}\`: ${text}`;
+    });
+    if (others.length) throw new Refusal(409, { reason: others.join(' ') });
+    return true;
+  }
 }
 
 function entryOf(tree, section, name) {
@@ -81,20 +86,26 @@ function entryOf(tree, section, name) {
   return pairs;
 }
 
-/** The form for the check or contact `old`; without a name, for a new one. */
-async function openEntry(section, old) {
+/** The form for the entry `old` of a list; without a name, for a new one. */
+export async function openEntry(section, old) {
   const draft = await Draft.open([section, old]), pairs = old ? entryOf(draft.tree, section, old) : {};
-  draft.name = () => `${draft.field.read().name}`;
+  const typedName = () => `${draft.field.read().name}`;
+  /** The name that the entry has now, if it exists. */
+  draft.storedName = () => draft.isRemoved ? undefined : draft.newName ?? old;
+  draft.name = () => typedName() === old ? draft.newName ?? old : typedName();
   draft.changes = () => {
-    if (!old) return [{ path: [section], add: draft.field.read() }];
+    if (!draft.storedName()) return [{ path: [section], add: draft.field.read() }];
     const changes = draft.field.changes(draft.path).filter(change => change.path[2] !== 'name');
-    return draft.name() === old ? changes : [...changes, ...renaming(section, old, draft.name())];
+    if (draft.name() === draft.storedName()) return changes;
+    // The rename comes last, because the other changes find the entry by its old name. The node replaces the references to it.
+    const was = section === 'pages' ? [] : [{ path: [...draft.path, 'was'], set: draft.storedName() }];
+    return [...changes, ...was, { path: [...draft.path, 'name'], set: draft.name() }];
   };
   draft.refuseDuplicate = () => {
-    if (draft.name() === old || !namesOf(draft.tree[section]).includes(draft.name())) return;
+    if (draft.name() === draft.storedName() || !namesOf(draft.tree[section]).includes(draft.name())) return;
     throw new Refusal(422, { reason: `another ${NOUNS[section]} has this name`, path: [...draft.path, 'name'] });
   };
-  return [draft, pairs, old ? `Edit ${old}` : `Add a ${NOUNS[section]}`];
+  return [draft, pairs, old ? `Edit ${section === 'pages' ? 'the page ' : ''}${old}` : `Add a ${NOUNS[section]}`];
 }
 
 export const editCheck = async old => openCheckForm(...await openEntry('checks', old));
@@ -108,7 +119,7 @@ export async function cloneCheck(original) {
   const text = JSON.stringify({ ...entryOf(draft.tree, 'checks', original), name, was: undefined, token: undefined },
     (key, value) => value ?? (value === null && /^(\/|\d|is$|not$)/.test(key) ? 'null' : undefined));
   const note = /REDACTED-|\{"file":/.test(text)
-    && h('p.warning', `The copy uses the secrets of ${original}, and sends its secret files to the target that you enter. For another host, replace or clear each secret.`);
+    && h('p.warning', `The copy uses the secrets of ${original}, and sends its secret files to the target that you enter. For another host, replace or remove each secret.`);
   openCheckForm(draft, JSON.parse(text), `Clone ${original}`, note);
 }
 
@@ -168,9 +179,9 @@ export async function editContact(old) {
   const isDefault = labelled('Default contact', h('input', { type: 'checkbox', checked: wasDefault || !old && !listOf(draft.tree.notify).length }),
     'It gets the alerts about nodes, and about all checks that name no contacts of their own.');
   const Save = async () => {
-    const name = draft.name(), change = wasDefault ? { path: ['notify', name] } : { path: ['notify'], add: name };
+    const name = draft.name(), isListed = wasDefault && !draft.isRemoved, change = isListed ? { path: ['notify', name] } : { path: ['notify'], add: name };
     draft.refuseDuplicate();
-    await draft.send('/edit', [...draft.changes(), ...isDefault.input.checked === wasDefault ? [] : [change]]);
+    await draft.send('/edit', [...draft.changes(), ...isDefault.input.checked === isListed ? [] : [change]]);
     return `Saved ${name}.`;
   };
   const test = async () => {
@@ -196,13 +207,13 @@ export const resumeChecks = names => setPaused(names).then(() => `Resumed ${name
 /** Asks before it removes entries, and lists the references that the node takes along. */
 export async function askToRemove(section, names, consequence) {
   const changes = names.map(name => ({ path: [section, name] })), what = named(section, names);
-  const { effects = [] } = await post('/probe', { base: (await currentDocument()).revision, changes });
+  const { references, lost_windows: accepted, publications } = await post('/probe', { base: (await currentDocument()).revision, changes });
   const Remove = async () => {
-    const report = await edit(() => changes);
+    const { review } = await edit(() => changes, { accepted });
     if (route().view === 'check') navigate('/');
-    return withEffects(`Removed ${what}.`, { effects: report.effects?.filter(effect => !effects.includes(effect)) });
+    return [`Removed ${what}.`, ...review.references.filter(effect => !references.includes(effect)).map(asSentence)].join(' ');
   };
-  openDialog(`Remove: ${what}`, [h('p', consequence), h('ul.effects', effects.map(effect => h('li', withCode(asSentence(effect)))))], { Remove });
+  openDialog(`Remove: ${what}`, [h('p', consequence), sentences([...references, ...accepted, ...publications])], { Remove });
 }
 
 export const askToRemoveChecks = names => askToRemove('checks', names, names.length === 1 ? 'It is no longer probed, and its open incident ends.'

@@ -3,11 +3,10 @@
 import { boxes, groupsOf, listOf, switchOf, textsOf } from './choices.js';
 import { action, openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { Draft, askToRemove, valueAt } from './editor.js';
+import { askToRemove, openEntry, withEffects } from './editor.js';
 import { count, joined } from './format.js';
 import { labelOf, wholeField } from './inputs.js';
 import { listPanel } from './parts.js';
-import { Refusal } from './requests.js';
 import { may } from './session.js';
 
 const hasGroupOf = (page, check) => textsOf(check.group).some(group => textsOf(page.group).includes(group));
@@ -31,16 +30,10 @@ const groupsField = tree => (key, value) => {
 
 /** The form for the page `old`; without a name, for a new one. */
 async function editPage(old) {
-  const draft = await Draft.open(['pages', old]), pairs = old ? valueAt(draft.tree, draft.path) : {};
-  if (!pairs) throw new Refusal(404, { reason: 'the page no longer exists' });
-  // The other changes find the page by its old name.
-  const renameLast = (one, other) => (one.path[2] === 'name') - (other.path[2] === 'name');
-  const Save = async () => {
-    await draft.send('/edit', old ? draft.field.changes(draft.path).sort(renameLast) : [{ path: ['pages'], add: draft.field.read() }]);
-    return `Saved the page ${draft.field.read().name}.`;
-  };
+  const [draft, pairs, title] = await openEntry('pages', old);
+  const Save = async () => withEffects(`Saved the page ${draft.name()}.`, await draft.send('/edit', draft.changes()));
   const fields = draft.build(draft.declarations.pages, pairs, { makers: { group: groupsField(draft.tree) }, isCommon: () => true });
-  openDialog(old ? `Edit the page ${old}` : 'Add a page for a group', fields, { Save }, draft.place);
+  openDialog(old ? title : 'Add a page for a group', fields, { Save }, draft.place);
 }
 
 function pageEntry(tree, page) {

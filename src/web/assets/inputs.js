@@ -4,6 +4,7 @@ import { withCode } from './dialog.js';
 import { h, show } from './dom.js';
 import { sentence } from './format.js';
 import { button } from './parts.js';
+import { withoutMasks } from './secrets.js';
 
 const LOGO_BYTES_MAX = 48 << 10, LOGO_HEIGHT = 96;
 
@@ -119,12 +120,6 @@ function imageInput(value = '') {
   return { input, extra, text: () => url };
 }
 
-/** A plain number stands for seconds. */
-function parseDuration(typed) {
-  const text = typed.trim();
-  return /^\d+$/.test(text) ? `${text}s` : /^\d*\.\d+$/.test(text) ? `${Math.round(text * 1000)}ms` : text;
-}
-
 function textInput(key, value, suggestions) {
   const text = scalarText(value);
   if (key.name === 'send') {
@@ -137,7 +132,7 @@ function textInput(key, value, suggestions) {
   const extra = suggestions?.length > 0 && h('datalist', { id: `list-${++lastId}` }, suggestions.map(name => h('option', { value: name })));
   if (extra) input.setAttribute('list', extra.id);
   if (/^`[^`]*`$/.test(key.default)) input.placeholder = key.default.replace(/[`"]/g, '');
-  if (key.type === 'duration') return { input, note: 'Enter seconds, or add a unit: `ms`, `m`, `h`, `d`.', parse: parseDuration };
+  if (key.type === 'duration') return { input, note: 'With a unit: `ms`, `s`, `m`, `h` or `d`.', parse: typed => typed.trim() };
   const parse = typed => key.type === 'whole' && /^\s*\d+\s*$/.test(typed) ? Number(typed) : parseScalar(key.secret ? typed : typed.trim());
   return { input, extra, parse };
 }
@@ -194,10 +189,12 @@ export function wholeField({ node, input, fail }, value, entered) {
 
 /** A field for one value. `read` returns it, or undefined if the field is empty. */
 export function valueField(key, value, label, suggestions) {
-  const { input, extra, note, parse = typed => typed, text = () => input.value } = inputFor(key, value, suggestions);
-  const help = [key.help ?? description(key, input), note, text().includes('REDACTED-') && '`REDACTED-…` stands for the stored secret.'];
+  const secrets = withoutMasks(value);
+  const { input, extra, note, parse = typed => typed, text = () => input.value } = inputFor(key, secrets.shown, suggestions);
+  const help = [key.help ?? description(key, input), note, secrets.note];
   input.required = key.required;
-  const field = wholeField(labelled(label, input, help.flat().filter(Boolean).join(' '), extra), value, () => text().trim() ? parse(text()) : undefined);
+  const parts = labelled(label, input, help.flat().filter(Boolean).join(' '), [extra, secrets.controls(input)]);
+  const field = wholeField(parts, value, () => secrets.restore(text().trim() ? parse(text()) : undefined));
   const changesOfPairs = path => {
     const pairs = field.read() ?? {}, changed = Object.keys({ ...pairs, ...value }).filter(name => !isSame(pairs[name], value?.[name]));
     return changed.map(name => ({ path: [...path, name], set: pairs[name] }));

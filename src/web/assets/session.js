@@ -1,6 +1,6 @@
 // The login on the web listener, and the requests that change something.
 
-import { needsPassword, withPassword } from './password_prompt.js';
+import { agreeToLose, needsPassword, withPassword } from './prompts.js';
 import { Refusal, request } from './requests.js';
 import { isReadOnly, redraw, store } from './store.js';
 
@@ -20,6 +20,8 @@ export async function post(path, body) {
     return await send(path, body);
   } catch (error) {
     if (needsPassword(error)) return withPassword(error, current => send(path, { ...body, current }));
+    const accepted = error.body?.lost_windows;
+    if (accepted) return agreeToLose(accepted).then(() => post(path, { ...body, accepted }));
     if (!store.session || error.status !== 401 && error.status !== 403) throw error;
     // The login may have ended, or another tab may have replaced it.
     const before = store.session;
@@ -42,8 +44,8 @@ export const monitor = monitorRequest => ask('monitor', { request: monitorReques
 /** The newest cluster.yaml that the node has: its `revision`, `text` and `tree`, with secrets masked. */
 export const currentDocument = () => request('/api/document');
 
-/** Edits the newest cluster.yaml. `changesOf` gets its tree, and returns the changes. */
-export async function edit(changesOf) {
+/** Edits the newest cluster.yaml. `changesOf` gets its tree, and returns the changes. `more` has further fields of the request. */
+export async function edit(changesOf, more) {
   const { revision, tree } = await currentDocument();
-  return post('/edit', { base: revision, changes: changesOf(tree) });
+  return post('/edit', { base: revision, changes: changesOf(tree), ...more });
 }

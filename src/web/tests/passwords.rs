@@ -112,11 +112,10 @@ fn trivially_weak_passwords_are_refused_and_ordinary_ones_are_not() {
 #[test]
 fn an_edit_is_a_grant_if_it_adds_or_widens_any_access() {
     let before = document(VECTOR);
+    let parse = |text: &str| ClusterDocument::committed(text).unwrap();
     let is_grant = |old: &str, new: &str| {
         assert!(before.contains(old));
-        first_grant(&ClusterDocument::committed(&before).unwrap(), &before.replace(old, new))
-            .unwrap()
-            .is_some()
+        first_grant(&parse(&before), &parse(&before.replace(old, new))).is_some()
     };
 
     let other = key("d");

@@ -15,6 +15,7 @@ use quorate_settings::keys::{Key, Mapping, files};
 use quorate_settings::operators::Operator;
 use quorate_settings::password::PasswordHash;
 use quorate_settings::yaml_edit::changes::{self, PathChange, PathStep};
+use quorate_settings::yaml_edit::conflicts::ConcurrentEdits;
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_settings::{masks, node};
 use quorate_system::clock::pause;
@@ -23,6 +24,7 @@ use quorate_web::session::{CookieKind, WebSession};
 use quorate_web::throttle::{ATTEMPTS_MAX, Guesser, LoginThrottle};
 use quorate_wire::web::SignOuts;
 use serde_json::{Value, json};
+use test_common::documents::{stored, yaml_text};
 
 const HOUR_MS: u64 = 3_600_000;
 /// The first test vector of RFC 7914, section 11: the PBKDF2 hash of `passwd` with the salt `salt`.
@@ -209,10 +211,10 @@ fn alerts_link_to_the_declared_url_or_else_to_their_sender() {
     assert!(error.message.contains("needs `proxy`"), "{error}");
 }
 
-/// Applies `changes`, which a form has made on the text `base`, to the newer text `now`.
-fn changed(changes: Value, base: &str, now: &str) -> Result<String, changes::ChangeError> {
+/// Applies `changes`, which a form has made, to the text `now`.
+fn changed(changes: Value, now: &str) -> Result<String, changes::ChangeError> {
     let changes: Vec<PathChange> = serde_json::from_value(changes).unwrap();
-    changes::apply(&changes, base, now).map(|edited| edited.text)
+    changes::apply(&changes, &stored(now)).map(|edited| edited.document.text().to_owned())
 }
 
 /// Parses a path whose steps are separated by spaces, such as `checks Shop needs 1`.
@@ -241,7 +243,7 @@ fn an_edit_error_has_the_path_of_its_field_in_both_flow_and_block_yaml() {
 
     for text in [flow, block].map(|checks| text(&new_keys(), checks)) {
         for (change, wanted) in &cases {
-            let error = changed(json!([change]), &text, &text).unwrap_err();
+            let error = changed(json!([change]), &text).unwrap_err();
             assert_eq!((error.is_conflict, error.path), (false, path(wanted)), "{}", error.message);
         }
     }
@@ -294,7 +296,7 @@ fn every_form_field_has_a_label_and_a_help_text_that_mentions_no_yaml_key() {
 
 #[test]
 fn a_form_gets_fractions_and_negative_numbers_as_they_are_written() {
-    let tree = changes::as_json("json: {/load: {below: 0.80}, /code: [-1, null]}");
+    let tree = changes::as_json(&yaml_text("json: {/load: {below: 0.80}, /code: [-1, null]}"));
     assert_eq!(tree, r#"{"json":{"/load":{"below":"0.80"},"/code":["-1",null]}}"#);
 }
 
@@ -315,7 +317,7 @@ fn a_single_edit_can_pause_more_than_a_hundred_checks() {
     let text = text(&new_keys(), &format!("checks: [{}]\n", checks.join(", ")));
 
     let pauses = names.iter().map(|name| json!({"path": ["checks", name, "paused"], "set": true}));
-    assert_eq!(changed(pauses.collect(), &text, &text).unwrap().matches("paused").count(), 101);
+    assert_eq!(changed(pauses.collect(), &text).unwrap().matches("paused").count(), 101);
 }
 
 #[test]
@@ -325,9 +327,14 @@ fn removing_an_unnamed_entry_twice_is_a_conflict_and_spares_the_next_entry() {
     let base = text(&new_keys(), &format!("silences:\n{first}{second}"));
     let removal = json!([{"path": ["silences", 0]}]);
 
-    let now = changed(removal.clone(), &base, &base).unwrap();
+    let now = changed(removal.clone(), &base).unwrap();
     assert_eq!(now, base.replace(first, ""));
-    assert!(changed(removal, &base, &now).unwrap_err().is_conflict);
+
+    let removal: Vec<PathChange> = serde_json::from_value(removal).unwrap();
+    assert_eq!(
+        ConcurrentEdits::between(&stored(&base), &stored(&now)).conflicts(&removal).len(),
+        1
+    );
 }
 
 #[test]
@@ -335,19 +342,20 @@ fn a_secret_survives_a_rename_and_cannot_be_revealed_by_moving_its_mask() {
     let check = "checks: [{name: db, command: [/bin/check_mysql, -p, hunter2]}]\n";
     let text = text(&new_keys(), check);
 
-    let renamed = changed(json!([{"path": ["checks", "db", "name"], "set": "sql"}]), &text, &text);
+    let renamed = changed(json!([{"path": ["checks", "db", "name"], "set": "sql"}]), &text);
     assert!(renamed.unwrap().contains("hunter2"));
 
     // The browser never sees the secret, only a placeholder (`mask`). Try to reveal the secret by
     // copying that placeholder into a command that would print it.
-    let masked: Value = serde_json::from_str(&changes::as_json(&masks::masked(&text))).unwrap();
+    let masked: Value =
+        serde_json::from_str(&changes::as_json(&yaml_text(&masks::masked(&text)))).unwrap();
     let mask = &masked["checks"][0]["command"][2];
     for command in [
         json!(["/bin/echo", mask]),
         json!(["/bin/echo", format!("http://a/?q={}", mask.as_str().unwrap())]),
     ] {
         let change = json!([{"path": ["checks", "db", "command"], "set": command}]);
-        let error = changed(change, &text, &text).unwrap_err();
+        let error = changed(change, &text).unwrap_err();
         assert!(error.message.contains("secret") && !error.message.contains("hunter2"));
     }
 }
@@ -356,14 +364,15 @@ fn a_secret_survives_a_rename_and_cannot_be_revealed_by_moving_its_mask() {
 fn a_secret_must_be_entered_again_when_a_check_targets_another_host() {
     let text = text(&new_keys(), "checks: [{name: a, http: 'http://a/', bearer: hunter2}]\n");
     let set = |key, value| json!({"path": ["checks", "a", key], "set": value});
-    let masked: Value = serde_json::from_str(&changes::as_json(&masks::masked(&text))).unwrap();
+    let masked: Value =
+        serde_json::from_str(&changes::as_json(&yaml_text(&masks::masked(&text)))).unwrap();
     let clone = json!({"name": "b", "http": "http://b/", "bearer": masked["checks"][0]["bearer"]});
 
     for (change, field) in [
         (set("http", "http://b/"), "checks a bearer"),
         (json!({"path": ["checks"], "add": clone}), "checks b bearer"),
     ] {
-        let error = changed(json!([change]), &text, &text).unwrap_err();
+        let error = changed(json!([change]), &text).unwrap_err();
         assert!(error.message.ends_with("not meant for b"), "{error:?}");
         assert_eq!(error.path, path(field));
     }
@@ -371,6 +380,6 @@ fn a_secret_must_be_entered_again_when_a_check_targets_another_host() {
     // The edit succeeds if the secret is entered again, or if the host stays the same.
     let entered = json!([set("http", "http://b/"), set("bearer", "hunter2")]);
     for changes in [entered, json!([set("http", "http://a:81/x")])] {
-        assert!(changed(changes, &text, &text).unwrap().contains("hunter2"));
+        assert!(changed(changes, &text).unwrap().contains("hunter2"));
     }
 }

@@ -6,6 +6,7 @@
 
 mod phases;
 
+use std::ffi::OsString;
 use std::fs;
 
 use quorate_wire::control::CONTROL_FRAME_MAX;
@@ -16,6 +17,7 @@ use self::phases::{
     silences_and_notes, test_messages, without_a_master, without_checks,
 };
 use crate::lab::support::stub_site::StubSite;
+use crate::lab::support::terminal::ANSWER;
 use crate::lab::support::weights;
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::command::{Outcome, QUORATE, run};
@@ -424,4 +426,28 @@ fn commands_accept_the_name_of_a_node_in_a_different_case() {
         let charlie = report(node, "node charlie")["nodes"][0].take();
         (charlie["priority"] == 7 && charlie["standby"] == true).then_some(())
     });
+}
+
+#[test]
+fn in_a_terminal_a_command_asks_before_it_deletes_a_maintenance_window() {
+    let cluster = Cluster::of(1);
+    cluster.await_settled();
+    let node = &cluster.nodes[0];
+    for line in ["check add a beat=1h group=G", "silence --group G --daily 02:00-03:00~UTC"] {
+        ask(node, line).printed();
+    }
+    let answer = |line: &str, reply: &str| {
+        let terminal = ["python3", "-c", ANSWER, &format!("echo {reply}")].map(OsString::from);
+        run(&[], terminal.into_iter().chain(node.line(&line.split(' ').collect::<Vec<_>>())))
+    };
+    let has_window = || ask(node, "show").printed().contains("silences");
+
+    for line in ["check remove a", "check set a group=", "apply --revision 2"] {
+        answer(line, "n").refused(1, &["02:00-03:00 UTC", "declined"]);
+        assert!(has_window(), "{line}");
+    }
+    assert!(!answer("check set a grace=1m", "n").stderr.contains("[y/N]"));
+
+    answer("check set a group=", "y").printed();
+    assert!(!has_window());
 }

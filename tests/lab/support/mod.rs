@@ -17,4 +17,5 @@ pub(crate) mod own_network;
 pub(crate) mod previous_release;
 pub(crate) mod relay;
 pub(crate) mod stub_site;
+pub(crate) mod terminal;
 pub(crate) mod weights;

@@ -3,6 +3,7 @@
 pub(crate) mod alerting;
 pub(crate) mod backup;
 pub(crate) mod contacts;
+pub(crate) mod edit_review;
 pub(crate) mod failed_tries;
 pub(crate) mod job_output;
 pub(crate) mod jobs;

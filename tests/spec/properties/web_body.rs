@@ -11,7 +11,7 @@ use quorate_node::http::body_excerpt;
 use quorate_settings::yaml_edit::changes::{self, PathChange};
 use quorate_settings::{cluster, masks};
 use quorate_wire::{http, json};
-use test_common::documents::committed;
+use test_common::documents::{committed, stored};
 
 use super::{JSON_WORDS, Target, assert_speakable};
 
@@ -38,10 +38,11 @@ fn check(bytes: &[u8]) -> bool {
 
 /// The result must be a valid cluster.yaml, and neither it nor an error may show a stored secret.
 fn check_changes(changes: &[PathChange]) -> bool {
-    match changes::apply(changes, &DOCUMENT, &DOCUMENT) {
+    match changes::apply(changes, &stored(&DOCUMENT)) {
         Ok(edited) => {
-            assert!(cluster::parse(&edited.text, "cluster.yaml").is_ok(), "{}", edited.text);
-            assert!(!masks::masked(&edited.text).contains(SECRET), "{}", edited.text);
+            let text = edited.document.text();
+            assert!(cluster::parse(text, "cluster.yaml").is_ok(), "{text}");
+            assert!(!masks::masked(text).contains(SECRET), "{text}");
             true
         }
         Err(error) => {

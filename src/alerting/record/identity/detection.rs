@@ -24,8 +24,12 @@ pub(super) fn find_renames(
 
     // Collect the renames that cluster.yaml declares with `was: OLD_NAME`. Skip the declarations
     // that were applied earlier. An operator can thus leave a `was` key in the file, even when
-    // renaming the entry again.
-    let applied: BTreeSet<&Name> = previous.values().filter_map(|it| it.was.as_ref()).collect();
+    // renaming the entry again. Once that entry drops the key, another one can use the same name.
+    let applied: BTreeSet<&Name> = previous
+        .iter()
+        .filter(|(name, before)| current.get(*name).is_none_or(|now| now.was == before.was))
+        .filter_map(|(_, before)| before.was.as_ref())
+        .collect();
     for (name, definition) in current {
         if let Some(was) = &definition.was
             && previous.contains_key(was)

@@ -7,19 +7,17 @@
 
 use quorate_protocol::membership::{Member, Membership};
 use quorate_protocol::types::NodeId;
-use quorate_settings::cluster;
+use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{DocumentReport, Request, StatusReport};
+use quorate_wire::control::{Request, StatusReport};
 
-use super::{ChangeFlags, NAME, edit_failure};
+use super::{ChangeFlags, edit_failure};
 use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};
-use crate::edit::propose::warn_of_outdated_voters;
 use crate::edit::run_plan::{self, StepCounter};
 use crate::handover::hand_over;
-use crate::input::invalid;
-use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::console::{Console, Format};
 use crate::terminal::diff::difference;
 
 /// A change that has passed the client's checks, with the steps needed to make it.
@@ -34,40 +32,35 @@ pub(super) struct CheckedChange {
 }
 
 impl CheckedChange {
-    /// Prints the diff and the effect of the new `text` on the quorum, and plans the steps. Fails
+    /// Prints the diff and the effect of `after` on the quorum, and plans the steps. Fails
     /// if the change would lose the quorum or make the master ineligible, unless a flag allows
     /// that.
     pub(super) fn check_impact(
         socket: &ResolvedPath,
-        before: &DocumentReport,
-        text: &str,
+        before: &ClusterDocument,
+        after: &ClusterDocument,
         flags: ChangeFlags,
         console: &mut Console<'_>,
     ) -> Result<Self, Failure> {
-        warn_of_outdated_voters(socket, text, console)?;
+        let old = &before.config.members;
+        let new = &after.config.members;
 
-        let members = |body: &str| {
-            cluster::parse_agreed(body, NAME).map(|config| config.members).map_err(invalid)
-        };
-        let old = members(&before.body)?;
-        let new = members(text)?;
-
-        let changes_voters = plan::changes_voters(&old, &new);
+        let changes_voters = plan::changes_voters(old, new);
         if changes_voters {
             // Show how the number of voters and the quorum change.
-            console.note(&plan::describe_quorum_change(&old, &new));
+            console.note(&plan::describe_quorum_change(old, new));
         }
         if flags.format == Format::Text {
-            console.print(&difference(&before.body, text, ["committed", "wanted"]))?;
+            console.print(&difference(&before.source, &after.source, ["committed", "wanted"]))?;
         }
 
         let status = client::status(socket, ANSWER_LIMIT)?;
         if changes_voters {
-            refuse_lost_majority(&new, &status, flags)?;
+            refuse_lost_majority(new, &status, flags)?;
         }
-        let transfer = successor(&old, &new, &status, flags)?;
+        let transfer = successor(old, new, &status, flags)?;
 
-        let steps = plan::steps(&before.body, text).map_err(edit_failure)?;
+        let steps = plan::steps(before, after).map_err(edit_failure)?;
         Ok(Self { transfer, is_forced: flags.force, steps })
     }
 
@@ -78,11 +71,10 @@ impl CheckedChange {
     }
 
     /// Prints the steps, for a dry run.
-    pub(super) fn show(&self, console: &mut Console<'_>) -> Outcome {
+    pub(super) fn show(&self, console: &mut Console<'_>) {
         if let Some(list) = run_plan::listed(&self.titles()) {
             console.note(&list);
         }
-        Ok(Exit::Done)
     }
 
     /// Transfers mastership if the change requires it. Returns the number of steps completed, which

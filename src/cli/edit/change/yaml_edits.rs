@@ -5,26 +5,32 @@
 
 use std::path::Path;
 
-use quorate_protocol::membership::MemberRole;
+use quorate_protocol::membership::{ClusterConfig, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
+use quorate_settings::names;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
-use quorate_settings::{cluster, names};
 use quorate_system::failure::Failure;
 
-use super::{Change, NAME, NewNode};
-use crate::client::committed;
+use super::{Change, NewNode};
 use crate::edit::overrides;
 use crate::input::{self, invalid};
 
-/// Translates `change` into edits of the YAML text.
-pub(super) fn translate(socket: &ResolvedPath, change: &Change) -> Result<Vec<YamlEdit>, Failure> {
+/// Translates `change` into edits of the YAML text. `config` is the committed configuration.
+pub(super) fn translate(
+    socket: &ResolvedPath,
+    config: &ClusterConfig,
+    change: &Change,
+) -> Result<Vec<YamlEdit>, Failure> {
     Ok(match change {
-        Change::Add(NewNode::Line(line)) => add_node_edits(socket, line.clone())?,
+        Change::Add(NewNode::Line(line)) => add_node_edits(&config.members, line.clone()),
         Change::Add(NewNode::Printed) => {
             let text = input::read(Path::new("-"))?;
             let line = yaml_edit::node_of(&text, "standard input").map_err(invalid)?;
-            add_node_edits(socket, line.or_with("role", names::of_role(MemberRole::Observer)))?
+            add_node_edits(
+                &config.members,
+                line.or_with("role", names::of_role(MemberRole::Observer)),
+            )
         }
         Change::Remove(id) => vec![YamlEdit::RemoveNode(id.clone())],
         Change::Promote(id) => role_edits(id, MemberRole::Voter),
@@ -45,13 +51,13 @@ pub(super) fn translate(socket: &ResolvedPath, change: &Change) -> Result<Vec<Ya
         Change::Standby(id, span) => {
             // `entry` is `None` if the node is already on standby as requested. Nothing is edited
             // then.
-            let entry = overrides::entry(socket, Some(id), *span, false)?;
+            let entry = overrides::entry(socket, config, Some(id), *span, false)?;
             entry.map(|it| YamlEdit::of_node(id, "standby", Some(it))).into_iter().collect()
         }
         Change::Online(id) => vec![YamlEdit::of_node(id, "standby", None)],
         Change::MaintenanceOn(span) | Change::Suspend(span) => {
             let stops = matches!(change, Change::Suspend(_));
-            let entry = overrides::entry(socket, None, *span, stops)?;
+            let entry = overrides::entry(socket, config, None, *span, stops)?;
             entry.map(|it| YamlEdit::at(&["maintenance"], Some(it))).into_iter().collect()
         }
         Change::Entries(edits) => edits.clone(),
@@ -76,10 +82,9 @@ fn cancel_promotion(id: &NodeId) -> [YamlEdit; 2] {
 
 /// Returns the edit that adds `line` to the list of nodes. Returns no edit if cluster.yaml already
 /// lists a node with the same name, key and storage id.
-fn add_node_edits(socket: &ResolvedPath, line: YamlValue) -> Result<Vec<YamlEdit>, Failure> {
-    let members = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?.members;
+fn add_node_edits(members: &Membership, line: YamlValue) -> Vec<YamlEdit> {
     let YamlValue::Table(entries) = &line else {
-        return Ok(vec![YamlEdit::AddItem("nodes", line)]);
+        return vec![YamlEdit::AddItem("nodes", line)];
     };
 
     // Tests whether the new entry sets the key `wanted` to `text`.
@@ -99,5 +104,5 @@ fn add_node_edits(socket: &ResolvedPath, line: YamlValue) -> Result<Vec<YamlEdit
             && has("storage", &member.storage.to_string())
     });
 
-    Ok(if is_listed { Vec::new() } else { vec![YamlEdit::AddItem("nodes", line)] })
+    if is_listed { Vec::new() } else { vec![YamlEdit::AddItem("nodes", line)] }
 }

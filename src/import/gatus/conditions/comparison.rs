@@ -176,14 +176,14 @@ impl<'a> Comparison<'a> {
         }
 
         let bound = if self.operator.contains(['<', '>']) { self.right.parse().ok()? } else { 0 };
-        statuses.retain(|status| match self.operator {
-            "==" => named.contains(status),
-            "!=" => !named.contains(status),
-            "<" => *status < bound,
-            "<=" => *status <= bound,
-            ">" => *status > bound,
-            _ => *status >= bound,
-        });
+        match self.operator {
+            "==" => statuses.retain(|status| named.contains(status)),
+            "!=" => statuses.retain(|status| !named.contains(status)),
+            "<" => statuses.retain(|status| *status < bound),
+            "<=" => statuses.retain(|status| *status <= bound),
+            ">" => statuses.retain(|status| *status > bound),
+            _ => statuses.retain(|status| *status >= bound),
+        }
         Some(())
     }
 }

@@ -2,14 +2,14 @@
 
 use quorate_settings::yaml::YamlNode;
 
-use super::{get, pairs};
+use super::pairs;
 use crate::settings::definition::NOT_IDENTIFYING;
 
 /// Returns the keys that have different values in two mappings, or that only one of them has.
 pub(super) fn differing_keys<'a>(one: &'a YamlNode, other: &'a YamlNode) -> Vec<&'a str> {
     let mut keys = Vec::new();
     for (key, _) in pairs(one) {
-        let is_equal = match (get(one, key), get(other, key)) {
+        let is_equal = match (one.get(key), other.get(key)) {
             (Some(value), Some(other_value)) => is_same(value, other_value),
             _ => false,
         };
@@ -19,7 +19,7 @@ pub(super) fn differing_keys<'a>(one: &'a YamlNode, other: &'a YamlNode) -> Vec<
     }
 
     for (key, _) in pairs(other) {
-        if get(one, key).is_none() {
+        if one.get(key).is_none() {
             keys.push(key.as_str());
         }
     }
@@ -34,11 +34,11 @@ pub(super) fn differing_keys<'a>(one: &'a YamlNode, other: &'a YamlNode) -> Vec<
 ///   `beat` check without a token, because two unrelated checks of that kind can have identical
 ///   settings.
 pub(super) fn is_renamed(wanted: &YamlNode, present: &YamlNode) -> bool {
-    if get(present, "was").is_some_and(|was| Some(was) == get(wanted, "name")) {
+    if present.get("was").is_some_and(|was| Some(was) == wanted.get("name")) {
         return true;
     }
 
-    let is_beat_without_token = get(wanted, "beat").is_some() && get(wanted, "token").is_none();
+    let is_beat_without_token = wanted.get("beat").is_some() && wanted.get("token").is_none();
     !is_beat_without_token && is_within(wanted, present) && is_within(present, wanted)
 }
 
@@ -47,7 +47,7 @@ pub(super) fn is_renamed(wanted: &YamlNode, present: &YamlNode) -> bool {
 fn is_within(one: &YamlNode, other: &YamlNode) -> bool {
     pairs(one).iter().all(|(key, value)| {
         NOT_IDENTIFYING.contains(&key.as_str())
-            || get(other, key).is_some_and(|it| is_same(value, it))
+            || other.get(key).is_some_and(|it| is_same(value, it))
     })
 }
 
@@ -56,7 +56,7 @@ pub(super) fn is_same(one: &YamlNode, other: &YamlNode) -> bool {
     match (one, other) {
         (YamlNode::Table(own), YamlNode::Table(others)) => {
             let is_there =
-                |(key, it): &(String, _)| get(other, key).is_some_and(|to| is_same(it, to));
+                |(key, it): &(String, _)| other.get(key).is_some_and(|to| is_same(it, to));
             own.len() == others.len() && own.iter().all(is_there)
         }
         (YamlNode::List(own), YamlNode::List(others)) => {

@@ -1,11 +1,12 @@
 //! Copies list items from one YAML text to another, together with their comments. If the list is
 //! edited as text, the result is parsed again and compared with the expected list.
 
+use quorate_settings::YamlText;
 use quorate_settings::spans::{Spans, Step};
 use quorate_settings::yaml::{self, YamlNode};
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, entries};
 
-use super::{FILE, UNUSUAL, get};
+use super::{FILE, UNUSUAL};
 
 /// Copies the items with the indices `new` from the `list` in `source` to the end of the same list
 /// in `text`. Returns the edited text.
@@ -19,13 +20,13 @@ pub(super) fn appended(
         return Ok(text.to_owned());
     }
 
-    let tree = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
-    let spans = Spans::scan(text, &tree).ok_or(UNUSUAL)?;
+    let parsed = YamlText::read(text, FILE)?;
+    let spans = parsed.spans().ok_or(UNUSUAL)?;
     let path = [Step::Key(list.to_owned())];
 
     // Compute the list that must result, so that the text edit can be verified.
     let mut expected: Vec<_> =
-        entries::named(&tree, list).into_iter().map(|(_, entry)| entry.clone()).collect();
+        entries::named(parsed.tree(), list).into_iter().map(|(_, entry)| entry.clone()).collect();
     let offered = entries::named(source.tree, list);
     for index in new {
         let (_, entry) = offered[*index];
@@ -35,7 +36,10 @@ pub(super) fn appended(
 
     // If the whole file is in flow style (like JSON), lines cannot simply be appended. Instead,
     // replace the list by `expected`, which holds both the old and the new items.
-    let with_list = |value| yaml_edit::apply_edit(text, &YamlEdit::at(&[list], value));
+    let with_list = |value| {
+        yaml_edit::apply_edit(&parsed, &YamlEdit::at(&[list], value))
+            .map(|it| it.text().to_string())
+    };
     if spans.is_flow(&[]) == Some(true) {
         return with_list(Some(YamlValue::of(&expected).ok_or(UNUSUAL)?));
     }
@@ -72,7 +76,7 @@ pub(super) fn appended(
     edited += rest;
 
     let actual = yaml::read(&edited, FILE).map_err(YamlEditError::Wrong)?;
-    if get(&actual, list) == Some(&expected) { Ok(edited) } else { Err(UNUSUAL) }
+    if actual.get(list) == Some(&expected) { Ok(edited) } else { Err(UNUSUAL) }
 }
 
 /// The end of a list in block style.

@@ -383,8 +383,13 @@ fn a_misspelled_time_zone_is_rejected_unless_cluster_yaml_already_has_it() {
 
 /// Returns an error if the edit of cluster.yaml from `before` to `text` adds an unknown time zone.
 pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
-    let zones = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap().zones;
-    let outcome = zones.check(before, text, "cluster.yaml", quorate_system::time_zone::is_unknown);
+    let document = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap();
+    let outcome = document.zones.check(
+        before,
+        &document.source,
+        "cluster.yaml",
+        quorate_system::time_zone::is_unknown,
+    );
     outcome.map_err(|problem| problem.to_string())
 }
 

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use quorate_monitor::settings;
-use quorate_monitor::settings::fragment::{self, is_fragment};
-use quorate_settings::masks;
+use quorate_monitor::settings::fragment::{self, Merged, is_fragment};
 use quorate_settings::yaml_edit::changes::as_json;
+use quorate_settings::{ConfigError, masks};
+use test_common::documents::{stored, yaml_text};
 
 use super::SHOP;
 
@@ -29,9 +30,13 @@ silences:
 /// The checks that cluster.yaml already has before a fragment is merged.
 const OLD: &str = "checks:\n- name: old\n  ping: a\n  # stays here\n# the end\n";
 
+fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigError> {
+    fragment::merge(&yaml_text(committed), text, file)
+}
+
 #[test]
 fn entries_are_added_with_their_comments_and_only_once() {
-    let merged = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap();
+    let merged = merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap();
 
     let checks = "checks:\n- name: old\n  ping: a\n  # stays here\n# the shop\n- name: shop\n  \
         http: http://shop\n  expect: {json: {/load: {below: \"0.8\"}, /error: null}}\n  \
@@ -44,7 +49,7 @@ fn entries_are_added_with_their_comments_and_only_once() {
     assert_eq!((settings.silences.len(), &*settings.config.checks["old"].notify[0]), (1, "phone"));
 
     // Merging the same fragment again changes nothing.
-    let again = fragment::merge(&merged.text, FRAGMENT, "f").unwrap();
+    let again = merge(&merged.text, FRAGMENT, "f").unwrap();
     assert_eq!((again.text, again.checks.len(), again.differences), (merged.text, 0, Vec::new()));
 }
 
@@ -52,7 +57,7 @@ fn entries_are_added_with_their_comments_and_only_once() {
 fn an_existing_entry_that_differs_is_kept_and_reported() {
     let committed = format!("{SHOP}resolvers: [10.0.0.1]\n{OLD}");
     let text = "resolvers: [10.0.0.2]\nchecks: [{name: Old, ping: b, every: 1m}]";
-    let merged = fragment::merge(&committed, text, "f").unwrap();
+    let merged = merge(&committed, text, "f").unwrap();
     assert_eq!(merged.text, committed);
     assert_eq!(merged.differences, ["`resolvers`", "check `old`, in name, ping, every"]);
 }
@@ -72,7 +77,7 @@ fn a_renamed_entry_is_not_added_again_and_new_entries_refer_to_its_new_name() {
         contacts: [{name: phone, ntfy: 'http://a/t'}]\n\
         silences: [{daily: '02:00-03:00', checks: [shop]}]\n";
 
-    let merged = fragment::merge(&committed, text, "f").unwrap();
+    let merged = merge(&committed, text, "f").unwrap();
     let new = "- {name: other job, beat: 1h, notify: [mobile], needs: [store]}\n";
     assert_eq!(merged.text, committed.replace("contacts:", &format!("{new}contacts:")));
     assert_eq!(merged.differences, ["check `base`, in ping, was"]);
@@ -82,7 +87,7 @@ fn a_renamed_entry_is_not_added_again_and_new_entries_refer_to_its_new_name() {
 #[test]
 fn a_new_entry_cannot_refer_to_a_name_that_has_another_target_in_the_cluster() {
     let committed = format!("{SHOP}contacts: [{{name: phone, ntfy: 'http://a/mine'}}]\n{OLD}");
-    let merge = |text: &str| fragment::merge(&committed, text, "f").map_err(|it| it.to_string());
+    let merge = |text: &str| merge(&committed, text, "f").map_err(|it| it.to_string());
     let alert = "checks: [{name: new, ping: b, notify: [+phone]}]\n\
         contacts: [{name: phone, ntfy: 'http://a/theirs'}]";
     let window = "checks: [{name: old, ping: b}]\nsilences: [{daily: '02:00-03:00', checks: old}]";
@@ -98,7 +103,7 @@ fn merging_works_with_any_yaml_layout_of_either_file() {
         format!("{SHOP}{OLD}"),
         format!("{SHOP}checks:\n  - {{name: old, ping: a}}"),
         format!("checks: [{{name: old,\n  ping: a}}]\n{SHOP}"),
-        as_json(&format!("{SHOP}{OLD}")),
+        as_json(&yaml_text(&format!("{SHOP}{OLD}"))),
     ];
     let fragments = [
         "- name: new\n  ping: b",
@@ -108,8 +113,7 @@ fn merging_works_with_any_yaml_layout_of_either_file() {
 
     for document in &documents {
         for text in fragments {
-            let merged =
-                fragment::merge(document, text, "f").unwrap_or_else(|why| panic!("{text}: {why}"));
+            let merged = merge(document, text, "f").unwrap_or_else(|why| panic!("{text}: {why}"));
             let settings = settings::parse(&merged.text).unwrap().unwrap();
             assert_eq!(Vec::from_iter(settings.checks.iter().map(|it| it.target())), ["a", "b"]);
         }
@@ -119,17 +123,17 @@ fn merging_works_with_any_yaml_layout_of_either_file() {
 #[test]
 fn an_error_is_reported_with_its_position_in_the_fragment() {
     let text = "checks:\n  - {name: a, ping: a}\n  - {name: b, ping: b, evry: 1m}\n";
-    let why = fragment::merge(&format!("{SHOP}{OLD}"), text, "f").unwrap_err().to_string();
+    let why = merge(&format!("{SHOP}{OLD}"), text, "f").unwrap_err().to_string();
     assert!(why.starts_with("f:3:24: unknown key `evry`"), "{why}");
 }
 
 #[test]
 fn the_file_for_a_probe_has_only_its_check_the_nodes_and_the_name_servers() {
-    let body = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap().text;
+    let body = merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap().text;
     let all = settings::parse(&body).unwrap().unwrap();
     let names = ["shop", "db"].map(String::from);
 
-    let documents = fragment::for_probes(&body, &all, &names, Duration::from_secs(3));
+    let documents = fragment::for_probes(&stored(&body), &names, Duration::from_secs(3));
     for (name, document) in names.iter().zip(documents) {
         let own = settings::parse(&document).unwrap().unwrap();
         assert_eq!((own.checks.len(), own.contacts.len()), (1, 0));
@@ -168,12 +172,12 @@ fn a_new_entry_cannot_obtain_the_secret_of_another_entry_through_its_mask() {
 
     // The fragment `shown` has a placeholder in place of a secret. That is accepted as long as the
     // placeholder stays in the secret's own entry, even if the fragment also adds new entries.
-    assert_eq!(fragment::merge(&committed, &shown, "f").unwrap().text, committed);
+    assert_eq!(merge(&committed, &shown, "f").unwrap().text, committed);
     let with_more = format!("{shown}- {{name: new, ping: b}}\n");
-    assert_eq!(fragment::merge(&committed, &with_more, "f").unwrap().checks, ["new"]);
+    assert_eq!(merge(&committed, &with_more, "f").unwrap().checks, ["new"]);
 
     // The token's placeholder is rejected if it is copied into a new entry with another host.
     let stolen = shown.replace("old", "new").replace("//a", "//b");
-    let why = fragment::merge(&committed, &stolen, "f").unwrap_err().to_string();
+    let why = merge(&committed, &stolen, "f").unwrap_err().to_string();
     assert!(why.contains("belongs to another entry"), "{why}");
 }

@@ -9,6 +9,7 @@ use quorate_settings::keys::{Mapping, Shape};
 use quorate_settings::yaml_edit::{self, YamlEdit};
 use quorate_settings::{assignment, cluster, destination, masks, service, service_edit};
 use serde_json::{Value, json};
+use test_common::documents::yaml_text;
 
 use super::SHOP;
 use super::spelling::{after, rows, tree, words};
@@ -82,8 +83,8 @@ fn entry_after(list: &str, mapping: &Mapping, entry: &Value, line: &str) -> Valu
 
     let pairs = assignment::usual_pairs(mapping, &words(line), None).unwrap();
     let edit = YamlEdit::Merge(vec![list.into(), "old".into()], pairs);
-    let text = yaml_edit::apply_edit(&format!("{list}: [{entry}]"), &edit).expect(line);
-    tree(&text)[list][0].take()
+    let text = yaml_edit::apply_edit(&yaml_text(&format!("{list}: [{entry}]")), &edit).expect(line);
+    tree(text.text())[list][0].take()
 }
 
 #[test]
@@ -158,9 +159,11 @@ fn a_top_level_key_is_merged_and_a_keyword_replaces_its_mapping() {
         let pairs = assignment::usual_pairs(cluster::file().top, &words(line), None).unwrap();
         let edit = YamlEdit::Merge(Vec::new(), pairs);
 
-        let after = yaml_edit::apply_edit(&format!("# kept\n{before}\n"), &edit).expect(line);
+        let after =
+            yaml_edit::apply_edit(&yaml_text(&format!("# kept\n{before}\n")), &edit).expect(line);
+        let after = after.text();
         assert!(after.starts_with("# kept\n"), "{after}");
-        assert_eq!(tree(&after), tree(wanted), "{line}");
+        assert_eq!(tree(after), tree(wanted), "{line}");
     }
 }
 
@@ -296,7 +299,7 @@ fn a_secret_is_sent_to_another_host_only_if_the_command_sets_it_again() {
     ] {
         let pairs = assignment::usual_pairs(cluster::file().top, &words(word), None);
         let edit = YamlEdit::Merge(Vec::new(), pairs.unwrap());
-        let refusal = yaml_edit::apply_edit(&format!("heartbeat: {stored}\n"), &edit);
+        let refusal = yaml_edit::apply_edit(&yaml_text(&format!("heartbeat: {stored}\n")), &edit);
         assert!(refusal.expect_err(word).to_string().contains(key), "{word}");
     }
 }
@@ -337,7 +340,11 @@ fn a_masked_secret_cannot_be_redirected_to_another_host() {
         let shown = masks::masked(&stored);
         assert!(shown.contains(old) && !shown.contains("hunter2"), "{row}: {shown}");
 
-        let checked = destination::refuse_moved_masks(&shown.replace(old, new), &stored, "f");
+        let checked = destination::refuse_moved_masks(
+            &yaml_text(&shown.replace(old, new)),
+            &yaml_text(&stored),
+            "f",
+        );
         let expected = format!("`{key}` has a secret that was not meant for b");
         assert_eq!(
             checked.err().map(|it| it.message),
@@ -350,7 +357,9 @@ fn a_masked_secret_cannot_be_redirected_to_another_host() {
 #[test]
 fn a_masked_secret_of_a_renamed_entry_or_an_argument_cannot_be_redirected() {
     let refusal = |text: &str, stored: &str| {
-        destination::refuse_moved_masks(text, stored, "f").unwrap_err().to_string()
+        destination::refuse_moved_masks(&yaml_text(text), &yaml_text(stored), "f")
+            .unwrap_err()
+            .to_string()
     };
 
     // Renaming a check must not allow its secret to be sent to a new host. Here the check `c` has

@@ -1,9 +1,12 @@
 //! Tests of how references to an entry of cluster.yaml are updated when the entry is removed,
 //! either on the command line or in a web form.
 
+use quorate_settings::edited::EditedDocument;
+use quorate_settings::review::{EditReview, review};
 use quorate_settings::yaml_edit::changes::{self, PathChange};
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
 use serde_json::json;
+use test_common::documents::stored;
 
 use super::SHOP;
 
@@ -32,17 +35,22 @@ fn edited(before: &str, changes: &[&str]) -> Result<(String, Vec<String>), Strin
         form_changes.push(form_change.unwrap());
     }
 
-    let written = yaml_edit::write_with_effects(&before, &edits).map_err(|error| match error {
+    let old = stored(&before);
+    let outcome = |edited: EditedDocument| {
+        let EditReview { references, lost_windows, .. } = review(&old, &edited, 0);
+        (edited.document.text().to_owned(), [references, lost_windows].concat())
+    };
+    let written = EditedDocument::of_keys(&old, &edits).map(outcome).map_err(|error| match error {
         yaml_edit::YamlEditError::Wrong(problem) => problem.message,
         other => panic!("{other}"),
     });
-    assert_eq!(written, changes::apply(&form_changes, &before, &before).map_err(|it| it.message));
+    assert_eq!(written, changes::apply(&form_changes, &old).map(outcome).map_err(|it| it.message));
 
     // Strip the fixed preamble, which ends with the line `time_zone: UTC`, and return the rest of
     // the edited text.
-    let written = written?;
-    let (_, sections) = written.text.split_once("time_zone: UTC\n").unwrap();
-    Ok((sections.to_owned(), written.effects))
+    let (text, effects) = written?;
+    let (_, sections) = text.split_once("time_zone: UTC\n").unwrap();
+    Ok((sections.to_owned(), effects))
 }
 
 #[test]

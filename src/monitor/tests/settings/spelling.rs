@@ -9,11 +9,13 @@ use quorate_monitor::commands::entry::EntryCommand;
 use quorate_monitor::commands::window::{in_one_zone, local_date};
 use quorate_monitor::settings::{self, review};
 use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::EditedDocument;
 use quorate_settings::{assignment, cluster, service, service_edit, time, yaml_edit};
 use quorate_system::clock::wall_text_of_seconds;
 use serde_json::Value;
 
 use super::{SHOP, assert_refused};
+use test_common::documents::{stored, yaml_text};
 use test_common::skipping::has_time_zones;
 
 /// Splits each line of `table`, which has the form `INPUT => RESULT`, into its two parts.
@@ -23,7 +25,7 @@ pub(super) fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Parses the YAML `text` into a JSON value, so that texts can be compared regardless of layout.
 pub(super) fn tree(text: &str) -> Value {
-    serde_json::from_str(&yaml_edit::changes::as_json(text)).unwrap()
+    serde_json::from_str(&yaml_edit::changes::as_json(&yaml_text(text))).unwrap()
 }
 
 /// Splits a command line into arguments at spaces. A `~` stands for a space within an argument.
@@ -391,8 +393,12 @@ fn a_suspicious_setting_is_rejected_only_by_the_edit_that_introduces_it() {
         ("name: b", 2026, "the window until 2026-01-02T00:00:00Z is in the past"),
     ] {
         let text = document(check, year);
-        assert!(review::new_warning(&plain, &text, now_ms).unwrap().starts_with(warning));
-        assert_eq!(review::new_warning(&text, &text, now_ms), None);
+        let warnings = |old: &str| {
+            let edited = EditedDocument::of_text(&stored(old), &text, "").unwrap();
+            quorate_settings::review::review(&stored(old), &edited, now_ms).warnings.join("\n")
+        };
+        assert!(warnings(&plain).contains(warning), "{}", warnings(&plain));
+        assert_eq!(warnings(&text), "");
     }
 
     // A name in the wrong letter case is corrected only if exactly one known name matches.

@@ -3,14 +3,12 @@
 use quorate_node::documents::edit_log::line;
 use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::types::Position;
-use quorate_settings::cluster::document_and_zones;
-use test_common::documents::SHOP;
+use test_common::documents::{SHOP, stored};
 
 /// Returns a revision of the sample cluster.yaml with `lines` appended.
 fn revision(number: u64, author: &str, lines: &str) -> Document {
-    let (document, _) =
-        document_and_zones(SHOP, "cluster.yaml", Position::default(), number).unwrap();
-    Document { body: format!("{SHOP}{lines}").into(), byline: Byline::new(author, 0), ..document }
+    let document = stored(&format!("{SHOP}{lines}")).into_revision(Position::default(), number);
+    Document { byline: Byline::new(author, 0), ..document }
 }
 
 #[test]

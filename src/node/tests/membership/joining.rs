@@ -6,7 +6,7 @@ use quorate_node::network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 use quorate_settings::cluster;
-use quorate_settings::pending_members::{INVITES_MAX, parse_pending_members};
+use quorate_settings::pending_members::INVITES_MAX;
 use quorate_wire::join::{JoinAnswer, JoinRequest};
 use quorate_wire::proof::{Proof, kept};
 use quorate_wire::token::{InviteId, Secret, Seed, Token, TokenError};
@@ -123,7 +123,7 @@ fn a_node_with_a_valid_token_joins_as_an_observer_and_consumes_the_invitation() 
     assert!(body.contains("becomes: witness") && body.contains("nodes:  # ours"), "{body}");
 
     // Only the unused invitation is left.
-    let pending = parse_pending_members(&body).unwrap();
+    let pending = quorate_settings::cluster::ClusterDocument::committed(&body).unwrap().pending;
     assert_eq!((pending.invites.len(), pending.invites[0].id.as_str()), (1, "01010101"));
     assert!(pending.newcomers[0].is_approved);
 
@@ -232,7 +232,10 @@ fn expired_invitations_are_removed_when_the_next_invitation_is_used() {
     let manual = invite_line(&token(4), "approval: manual, ", LATER);
     let body = admitted(&[manual, invite_line(&token(5), "", LATER)].concat(), &delta(&token(4)));
     assert!(body.contains("becomes: voter, approval: manual"), "{body}");
-    assert!(!parse_pending_members(&body).unwrap().newcomers[0].is_approved);
+    assert!(
+        !quorate_settings::cluster::ClusterDocument::committed(&body).unwrap().pending.newcomers[0]
+            .is_approved
+    );
 }
 
 #[test]

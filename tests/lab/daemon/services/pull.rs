@@ -15,23 +15,9 @@ use quorate_wire::services::{FileQuery, ServiceRequest};
 
 use super::*;
 use crate::lab::contrib::recipes::inits::Machine;
+use crate::lab::support::terminal::ANSWER;
 use crate::support::command::{Outcome, run};
 use crate::support::polling::eventually;
-
-/// A Python script that runs a command with a terminal as its standard input. When the command asks
-/// for confirmation, the script runs a shell command and types its output as the answer.
-///
-/// The first argument is the shell command. The remaining arguments are the command to run.
-const ANSWER: &str = r#"
-import os, pty, subprocess, sys
-keyboard, terminal = pty.openpty()
-child = subprocess.Popen(sys.argv[2:], stdin=terminal, stderr=subprocess.PIPE, text=True)
-for line in child.stderr:
-    sys.stderr.write(line)
-    if "[y/N]" in line:
-        os.write(keyboard, subprocess.check_output(sys.argv[1], shell=True))
-sys.exit(child.wait())
-"#;
 
 /// A valid service file. It contains a secret (`c4n4ry`) and non-ASCII text.
 const PLAIN: &str = "run: {start: [/bin/true, --password=c4n4ry], stop: [/bin/true]} # Grüße\n";

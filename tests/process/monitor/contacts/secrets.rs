@@ -13,7 +13,8 @@ use std::path::Path;
 
 use quorate_settings::cluster;
 use quorate_settings::keys::{Secrecy, files};
-use quorate_settings::masks::{in_words, masked, masked_service, restored};
+use quorate_settings::masks::{self, in_words, masked, masked_service};
+use test_common::documents::yaml_text;
 
 use super::get;
 use super::{Sender, assert_has, document};
@@ -57,6 +58,10 @@ contacts:
    paused: true}
 heartbeat: URL/ping/c4n4ry-25
 "#;
+
+fn restored(text: &str, known: &str) -> String {
+    masks::restored(&yaml_text(text), &yaml_text(known), "").unwrap().text().to_string()
+}
 
 #[test]
 fn a_masked_document_is_valid_and_is_restored_byte_for_byte() {

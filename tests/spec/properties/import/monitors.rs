@@ -2,6 +2,7 @@
 //! schedules. The targets differ only in their seeds and dictionaries.
 
 use quorate_monitor::settings::fragment;
+use test_common::documents::yaml_text;
 
 use super::super::Target;
 use super::{cluster_with, import, paragraphs};
@@ -45,7 +46,7 @@ fn check(bytes: &[u8]) -> bool {
         return false;
     }
 
-    let merged = fragment::merge(&cluster_with(""), &printed, "")
+    let merged = fragment::merge(&yaml_text(&cluster_with("")), &printed, "")
         .unwrap_or_else(|error| panic!("{error}\n{printed}"));
     let summary = printed.lines().next().expect("the output begins with a summary");
     assert!(summary.contains(&format!(": {} check", merged.checks.len())), "{printed}");

@@ -45,7 +45,7 @@ await play({
     await anna.begin('Add a check');
     await anna.press('Probe now');
     await anna.seesErrorAt('Name', 'This is required.');
-    await anna.enter({ Name: CHECK, URL: site.url, Group: MARKUP, 'Show on the public page': true, Interval: '1' });
+    await anna.enter({ Name: CHECK, URL: site.url, Group: MARKUP, 'Show on the public page': true, Interval: '1s' });
     for (const title of ['HTTP options', 'More options']) await anna.activate(dialog.getByText(title, { exact: true }));
     await anna.enter({ 'Accepted status codes': '2000', 'Response headers': `X-Note: ${MARKUP}`, 'Bearer token': SECRET, 'Failures until down': '1' });
     await anna.press('Probe now');
@@ -116,7 +116,7 @@ await play({
   async 'an edit renames the check in its window too, and keeps the secret that the browser never got'() {
     const linked = page.url();
     await anna.begin('Edit');
-    assert.match(await anna.field('Bearer token').inputValue(), /^REDACTED-/);
+    assert.equal(await anna.field('Bearer token').inputValue(), '');
     await anna.enter({ Name: 'Store', Interval: '2s' });
     await anna.finish('Save', 'Saved Store.');
     await sees(page, /every 2\ss/, 'Latest incidents');

@@ -38,7 +38,7 @@ await play({
   async 'the line that a new beat shows works in a shell, and a clone has another token'() {
     await anna.follow('Checks');
     await anna.begin('Add a check');
-    await anna.enter({ Name: BEAT, Kind: ['Beat (cron job)'], Period: '3600', Group: 'Jobs' });
+    await anna.enter({ Name: BEAT, Kind: ['Beat (cron job)'], Period: '1h', Group: 'Jobs' });
     assert.equal(await dialog.getByLabel('Interval').count(), 0);
     const line = await dialog.locator('pre').innerText(), token = await anna.field('Token').inputValue();
     await audit(page);
@@ -78,7 +78,7 @@ await play({
     await quorate(alpha, 'check', 'set', 'shop', 'expect.status=200', 'headers.Accept=text/html');
     await unfold('HTTP options');
     await unfold('More options');
-    await anna.enter({ Interval: '45', 'Judge each node separately': true, 'Warn if slower than': '7.5', 'Request headers': 'User-Agent: test' });
+    await anna.enter({ Interval: '45s', 'Judge each node separately': true, 'Warn if slower than': '7.5s', 'Request headers': 'User-Agent: test' });
     await audit(page);
     await anna.finish('Save', 'Saved shop.');
     const { every, expect, headers, on, each } = await storedCheck('shop');
@@ -89,7 +89,7 @@ await play({
     const other = await startSite();
     await anna.begin('Clone');
     await sees(dialog, 'uses the secrets of shop');
-    await anna.enter({ Name: 'wiki', URL: other.url, Interval: '1' });
+    await anna.enter({ Name: 'wiki', URL: other.url, Interval: '1s' });
     await audit(page);
     await anna.finish('Save', 'Saved wiki.');
     await eventually(() => assert.equal(other.authorization, `Bearer ${SECRET}`));
@@ -160,7 +160,7 @@ await play({
     const after = await stored();
     assert.deepEqual([after.revision, after.tree.silences], [revision + 2, undefined]);
     await anna.follow('Settings');
-    await sees(page, 'Paused the checks shop, wiki', /removed the checks shop, wiki/i);
+    await sees(page, 'Paused the checks shop and wiki', /removed the checks shop and wiki/i);
     await audit(page);
   },
 

@@ -36,7 +36,7 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     let nodes = cluster.nodes.iter().map(|node| {
         let line = node.line(&[]);
         let line: Vec<_> = line.iter().map(|word| word.to_string_lossy()).collect();
-        json!({"name": node.name, "address": node.address, "http": node.http, "line": line})
+        json!({"name": node.name, "address": node.address, "http": node.http, "state": node.state(), "line": line})
     });
     let nodes = json!(nodes.collect::<Vec<_>>()).to_string();
     let script = format!("{SCRIPTS}/{script}");
@@ -77,6 +77,12 @@ fn the_forms_need_no_yaml_and_editing_several_checks_creates_one_revision() {
     if require(&["curl"]).is_some() {
         play_signed_in("forms.mjs", &started(1, |_| String::new()), "phone");
     }
+}
+
+#[test]
+fn no_edit_in_a_browser_loses_something_that_the_operator_was_not_shown() {
+    await_room(weights::BROWSER);
+    play_signed_in("reviews.mjs", &started(1, |_| String::new()), "");
 }
 
 #[test]

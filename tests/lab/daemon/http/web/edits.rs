@@ -160,13 +160,34 @@ fn the_effects_of_a_removal_can_be_seen_before_it_is_made() {
     let base = admin.get("/api/document").ok()["revision"].clone();
     // A change that has only a path removes the entry at that path.
     let removal = json!({"base": base, "changes": [{"path": ["checks", "dump"]}]});
-    let effects = admin.post("/api/probe", &removal).ok()["effects"].clone();
+    let effects = admin.post("/api/probe", &removal).ok()["references"].clone();
     let shown = cluster.nodes[0].ask(&["check", "remove", "dump", "--dry-run"]).stderr;
     assert!(shown.contains(effects[0].as_str().unwrap()), "{shown}");
 
-    assert_eq!(admin.post("/api/edit", &removal).ok()["effects"], effects);
+    assert_eq!(admin.post("/api/edit", &removal).ok()["review"]["references"], effects);
     let checks = &admin.get("/api/document").ok()["tree"]["checks"];
     assert_eq!(*checks, json!([{"name": "copy", "beat": "1h"}]));
+}
+
+#[test]
+fn a_request_deletes_a_window_only_if_it_accepts_that_loss() {
+    let (cluster, mut admin) = signed_in(1);
+    let node = &cluster.nodes[0];
+    node.ask(&["check", "add", "dump", "beat=1h"]).printed();
+    let earlier = admin.get("/api/document").ok()["revision"].clone();
+    node.ask(&["silence", "dump", "--daily", "02:00-03:00 UTC"]).printed();
+    let base = admin.get("/api/document").ok()["revision"].clone();
+
+    let restore = json!({"base": base, "revision": earlier});
+    admin.post("/api/restore", &restore).refused(409, "02:00-03:00 UTC");
+
+    let mut removal =
+        json!({"base": base, "changes": [{"path": ["checks", "dump"]}], "accepted": ["another"]});
+    let refusal = admin.post("/api/edit", &removal).refused(409, "02:00-03:00 UTC");
+    assert_eq!(admin.get("/api/document").ok()["revision"], base);
+
+    removal["accepted"] = refusal["lost_windows"].clone();
+    assert_eq!(admin.post("/api/edit", &removal).ok()["outcome"], "committed");
 }
 
 #[test]
@@ -218,6 +239,15 @@ fn the_operate_permission_can_pause_and_silence_but_cannot_verify_a_guessed_secr
         });
         assert_eq!(right, wrong);
     }
+
+    // A guess must not be recognized as a repetition of the edit that has set the secret either.
+    admin.post("/api/edit", &set(&base, "bearer", "an0ther")).ok();
+    let [right, wrong] = ["an0ther", "an0thar"].map(|guess| {
+        operator.post("/api/edit", &set(&base, "bearer", guess)).refused(409, "meanwhile")
+    });
+    assert_eq!(right, wrong);
+    let changed = admin.get("/api/document").ok()["revision"].clone();
+    admin.post("/api/edit", &set(&changed, "bearer", SECRET)).ok();
 
     let window = json!({"path": ["silences"], "add": {"daily": "02:00-03:00 UTC"}});
     let edit = json!({"base": base, "changes": [pause, window]});
