@@ -169,7 +169,7 @@ impl Record {
         self.incidents.iter_mut().filter(|incident| incident.ended.is_none())
     }
 
-    pub(crate) fn has_open_incident(&self, subject: &Subject) -> bool {
+    pub fn has_open_incident(&self, subject: &Subject) -> bool {
         self.open_incidents().any(|incident| incident.subject == *subject)
     }
 

@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use quorate_alerting::message::{ContactMessage, Receipt, SendFailure, SendOutcome};
-use quorate_alerting::record::{NoticeKind, SendAttempt};
+use quorate_alerting::record::{NoticeKind, SendAttempt, Subject};
 use quorate_alerting::sending::delivery;
 use quorate_alerting::sending::dispatch::{PERMIT_INTERVAL, PermitRequest};
 use quorate_assessment::Impact;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{NodeId, Term};
+use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 
@@ -40,6 +41,10 @@ use crate::settings::contacts::Contact;
 /// How long a delivery attempt may take before it first writes to the provider. This limits the
 /// wait for a secret file on a hung mount, for example.
 const PREPARATION_MAX: Duration = Duration::from_secs(10);
+/// How long an alert waits for a service that is moving or restarting, before it calls that service
+/// down.
+const HANDOVER_WITHIN: Duration = Duration::from_secs(2);
+const IMPACT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the delivery attempts that `master` has newly assigned to this node, which are those that
 /// are in `committed` but not in `before`.
@@ -152,6 +157,7 @@ fn supervise(
         return blocked();
     }
 
+    let impact = monitor.impact_after_handover(&message, permit);
     let reach_within = attempt.reach_within_ms.map(Duration::from_millis);
     let answer_within = attempt.answer_within_ms.map(Duration::from_millis);
 
@@ -177,7 +183,7 @@ fn supervise(
         };
         let context =
             Sending { monitor: &thread_monitor, settings: &settings, may_send, reach_within };
-        let outcome = context.send(&message, answer_within);
+        let outcome = context.send(&message, impact.as_ref(), answer_within);
         events::log_delivery(&message, &outcome);
         // The channel has room for the one outcome, so this fails only if nothing is waiting for it
         // any more.
@@ -230,15 +236,19 @@ impl Sending<'_> {
 
     /// Sends `message`. If `answer_within` is shorter than the contact's timeout, it replaces that
     /// timeout.
-    fn send(&self, message: &ContactMessage, answer_within: Option<Duration>) -> SendOutcome {
+    fn send(
+        &self,
+        message: &ContactMessage,
+        impact: Option<&Impact>,
+        answer_within: Option<Duration>,
+    ) -> SendOutcome {
         let Some(contact) = self.settings.contact(&message.contact) else {
             return not_sent("it was removed".into());
         };
         let mut contact = Contact::clone(contact);
         contact.timeout = contact.timeout.min(answer_within.unwrap_or(Duration::MAX));
-        let impact = self.monitor.impact_for(message);
         self.with_context(|context| {
-            contact::send(&contact, message, &SendContext { impact: impact.as_ref(), ..*context })
+            contact::send(&contact, message, &SendContext { impact, ..*context })
         })
     }
 }
@@ -270,6 +280,24 @@ impl Monitor {
             return None;
         }
         Impact::of(&self.control.get()?.upgrade()?.status())
+    }
+
+    /// Like `impact_for`, but first waits for the services that are down without having an incident.
+    /// Such a service is usually in an ordinary handover, and runs again in a moment. An alert that
+    /// happens to be due in that moment must not announce an outage.
+    fn impact_after_handover(&self, message: &ContactMessage, permit: &Permit) -> Option<Impact> {
+        let has_incident = |service: &String| {
+            self.newest_state().record.has_open_incident(&Subject::Service(service.as_str().into()))
+        };
+        let is_unconfirmed = |impact: &Impact| !impact.down.iter().all(has_incident);
+
+        // The permit is kept valid, so that the master does not take the attempt for lost.
+        clock::retry(
+            HANDOVER_WITHIN,
+            IMPACT_INTERVAL,
+            || self.impact_for(message),
+            |impact| impact.as_ref().is_some_and(is_unconfirmed) && permit.ensure_valid(self),
+        )
     }
 
     /// Sends a heartbeat or repeats the open alerts, as `periodic` specifies. This is done on
@@ -331,7 +359,8 @@ impl Monitor {
                 })
         };
 
-        let outcome = Sending { may_send, ..*sending }.send(&message, None);
+        let impact = self.impact_for(&message);
+        let outcome = Sending { may_send, ..*sending }.send(&message, impact.as_ref(), None);
         outcome.failure().map_or(Ok(()), |failure| Err(failure.reason.clone()))
     }
 }
