@@ -18,14 +18,19 @@ pub(crate) fn in_any_case(
 ) -> Outcome {
     command(typed).or_else(|failure| {
         let is_refused = matches!(failure.exit, Exit::No | Exit::BadData);
-        if is_refused
-            && let Ok(current) = CurrentDocument::of(socket)
-            && let Some(member) = in_other_case(&current.document.config.members, typed)
-        {
+        if is_refused && let Some(member) = current_member_in_other_case(socket, typed) {
             return command(&member);
         }
         Err(failure)
     })
+}
+
+/// Like [`in_other_case`], with the members that the daemon has. Returns `None` if it does not answer.
+pub(crate) fn current_member_in_other_case(
+    socket: &ResolvedPath,
+    typed: &NodeId,
+) -> Option<NodeId> {
+    in_other_case(&CurrentDocument::of(socket).ok()?.document.config.members, typed)
 }
 
 /// Returns the member whose name differs from `typed` only in case. Returns `None` if there is no

@@ -243,11 +243,10 @@ impl Conversion {
     /// Returns whether a further check would exceed the limit. If so, the check `wanted` is counted
     /// as left out, and need not be converted.
     pub(super) fn skips_check(&mut self, wanted: &str) -> bool {
-        let Err(why) = within_limit(Ok(EntryDraft::default()), self.checks.len(), CHECKS_MAX)
-        else {
+        if self.checks.len() < CHECKS_MAX {
             return false;
-        };
-        self.accept("check", wanted, &Foreign::default(), Err(why));
+        }
+        self.accept("check", wanted, &Foreign::default(), Err(over_limit(CHECKS_MAX)));
         true
     }
 
@@ -585,5 +584,9 @@ fn parse(lines: &str) -> Result<YamlText, ConfigError> {
 
 /// Returns `drafted`, or an error if `count` entries already exhaust the limit `most`.
 fn within_limit(drafted: Drafted, count: usize, most: usize) -> Drafted {
-    if count < most { drafted } else { Err(format!("a cluster has at most {most}")) }
+    if count < most { drafted } else { Err(over_limit(most)) }
+}
+
+fn over_limit(most: usize) -> String {
+    format!("a cluster has at most {most}")
 }

@@ -40,7 +40,7 @@ pub fn document_warnings(
     warnings(config).into_iter().chain(sections.warning()).map(as_warning).collect()
 }
 
-pub(super) fn as_warning(message: String) -> String {
+pub fn as_warning(message: String) -> String {
     format!("warning: {message}")
 }
 

@@ -43,8 +43,7 @@ impl EditedDocument {
     /// Applies `edits` to `old` in order. References to removed entries are removed too.
     pub fn of_keys(old: &ClusterDocument, edits: &[YamlEdit]) -> Result<Self, YamlEditError> {
         let before = &old.source;
-        let edited = yaml_edit::apply_edits(before, edits)?;
-        let (text, effects) = yaml_edit::follow_references(before, &edited)?;
+        let (text, effects) = yaml_edit::apply_with_references(before, edits)?;
         let text = masks::restored(&text, before, FILE)?;
 
         // Masks are not refused here. An operator who may not see secrets has only the masked text,
@@ -91,9 +90,7 @@ impl EditedDocument {
         if edits.is_empty() {
             return Ok(self);
         }
-        let before = &self.document.source;
-        let edited = yaml_edit::apply_edits(before, edits)?;
-        let (text, _) = yaml_edit::follow_references(before, &edited)?;
+        let (text, _) = yaml_edit::apply_with_references(&self.document.source, edits)?;
         Ok(Self { document: cluster::normalized(&text, &self.file)?, ..self })
     }
 }

@@ -74,7 +74,9 @@ pub mod yaml;
 mod yaml_text;
 pub mod zones;
 
-pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
+pub use check::{
+    as_warning, config_check, document_notes, document_warnings, ignored_settings, node_check,
+};
 pub use command::{shell_word, split_words};
 pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
 pub use error::ConfigError;

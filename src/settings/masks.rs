@@ -57,7 +57,7 @@ pub fn masked(body: &str) -> String {
     if !mentions_secret_section(body) {
         return body.to_owned();
     }
-    YamlText::read(body, "").map_or(UNREADABLE.to_owned(), |text| text.masked_beside(&text, ""))
+    YamlText::read(body, "").map_or(UNREADABLE.to_owned(), |text| text.masked_text())
 }
 
 /// The secrets of a cluster.yaml.
@@ -70,6 +70,11 @@ impl YamlText {
             return Some(self.clone());
         }
         Some(Self::of(&rewritten(self, &values, &quoted_value)?, with_values(self.tree(), &values)))
+    }
+
+    /// Returns the text of this file with each secret replaced by its mask.
+    pub fn masked_text(&self) -> String {
+        self.masked_beside(self, "")
     }
 
     /// Returns the masked text, for a diff against the version `other`.

@@ -140,7 +140,7 @@ impl From<ConfigError> for YamlEditError {
 /// Returns a [`YamlEditError`] if an edit cannot be applied or the result is invalid.
 pub fn write(body: &str, edits: &[YamlEdit]) -> Result<String, YamlEditError> {
     let before = YamlText::read(body, FILE)?;
-    let (text, _) = follow_references(&before, &apply_edits(&before, edits)?)?;
+    let (text, _) = apply_with_references(&before, edits)?;
 
     let validated = match cluster::with_usual_entries(&text, FILE) {
         Ok((document, _)) => Ok(document),
@@ -161,8 +161,16 @@ pub fn apply_edits(text: &YamlText, edits: &[YamlEdit]) -> Result<YamlText, Yaml
     batch::apply_all(text, edits).map_err(|(_, error)| error)
 }
 
+/// Applies all `edits` to `text` in order, and removes the references that they make invalid.
+pub(super) fn apply_with_references(
+    text: &YamlText,
+    edits: &[YamlEdit],
+) -> Result<(YamlText, Vec<SideEffect>), YamlEditError> {
+    follow_references(text, &apply_edits(text, edits)?)
+}
+
 /// Removes the references from `edited` that the edit of `before` has made invalid.
-pub(super) fn follow_references(
+fn follow_references(
     before: &YamlText,
     edited: &YamlText,
 ) -> Result<(YamlText, Vec<SideEffect>), YamlEditError> {
@@ -524,6 +532,11 @@ pub(super) fn resolve(tree: &YamlNode, steps: &[String]) -> Result<Vec<Step>, Ya
         path.push(Step::Item(items.iter().enumerate().position(is_wanted).ok_or_else(absent)?));
     }
     Ok(path)
+}
+
+/// Returns the value that the `steps` of a [`YamlEdit::At`] lead to in `tree`.
+pub(super) fn value_at<'a>(tree: &'a YamlNode, steps: &[String]) -> Option<&'a YamlNode> {
+    tree.at(&resolve(tree, steps).ok()?)
 }
 
 fn ends_in_item(path: &[Step]) -> bool {

@@ -12,7 +12,7 @@ use quorate_cli::command::CommandGroup::Nodes;
 use quorate_cli::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, UNREACHABLE, action, option, spec,
 };
-use quorate_cli::commands::operator::{self};
+use quorate_cli::commands::operator;
 use quorate_cli::commands::{Capability, Group};
 use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::edit::propose::{conclude, edited};

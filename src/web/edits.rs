@@ -178,11 +178,7 @@ impl WebRouter {
             // Only an administrator may submit a cluster.yaml that contains secrets in plain text,
             // here as on the remote command line. For any other operator, replace the secrets by
             // placeholders before submitting.
-            let body = if is_admin {
-                new.text().to_owned()
-            } else {
-                new.source.masked_beside(&new.source, "")
-            };
+            let body = if is_admin { new.text().to_owned() } else { new.source.masked_text() };
             let request = Request::Edit { revision: newest.revision, body };
             let answer = self.operators.ask(&user.operator, call.client, &request)?.pop();
             answer.ok_or(ApiError::new(503, "the outcome is unknown: reload the page"))

@@ -12,7 +12,9 @@ use quorate_settings::node::{self, NodeSettings};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service::Step;
 use quorate_settings::suggest::is_same;
-use quorate_settings::{FileKind, YamlText, cluster, document_notes, kind_of, node_check, service};
+use quorate_settings::{
+    FileKind, YamlText, as_warning, cluster, document_notes, kind_of, node_check, service,
+};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::Owners;
 use quorate_system::{clock, kill, time_zone, trusted_path, watchdog_device};
@@ -134,7 +136,7 @@ fn check(
             document.zones.check(before, &document.source, &name, time_zone::is_unknown)?;
 
             let timely = document.sections.warnings_at(clock::wall_ms());
-            let warnings = timely.iter().map(|warning| format!("warning: {warning}"));
+            let warnings = timely.into_iter().map(as_warning);
             Ok(document_notes(&document).into_iter().chain(warnings).collect())
         }),
     };

@@ -107,7 +107,7 @@ fn edit(args: &mut Args) -> Parsed {
         before.require_secrets()?;
 
         let source = &before.document.source;
-        let masked = source.masked_beside(source, "");
+        let masked = source.masked_text();
         let buffer = EditBuffer::create(&masked)?;
         let edit = match edited_text(&buffer, masked, &before.document) {
             Ok(edit) => edit,

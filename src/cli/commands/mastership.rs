@@ -16,9 +16,8 @@ use crate::command::{
     Access, CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action,
     option, spec, switch,
 };
-use crate::edit::current::CurrentDocument;
 use crate::handover::{check_outcome, request_handover};
-use crate::node_name::{in_any_case, in_other_case};
+use crate::node_name::{current_member_in_other_case, in_any_case};
 use crate::takeover::Takeover;
 use crate::terminal::console::{Console, Format, Outcome};
 
@@ -69,8 +68,7 @@ fn transfer(args: &mut Args) -> Parsed {
         // member's name differs only in letter case, retry with that name.
         if report.outcome == HandoverOutcome::Refused
             && let Some(typed) = wanted
-            && let Ok(current) = CurrentDocument::of(&paths.socket)
-            && let Some(member) = in_other_case(&current.document.config.members, &typed)
+            && let Some(member) = current_member_in_other_case(&paths.socket, &typed)
         {
             target = Some(member.to_string());
             let request = transfer_request(target.clone(), is_forced);

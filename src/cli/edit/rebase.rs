@@ -64,7 +64,7 @@ pub(crate) fn offer(
 
     let Ok(merged) = merge(original.text(), &theirs.report.body, text.text()) else {
         // Merge again with the secrets masked, so that the printed conflicts do not reveal any.
-        let masked_base = original.masked_beside(original, "");
+        let masked_base = original.masked_text();
         let masked_theirs = theirs.document.source.masked_beside(original, "-theirs");
         let masked_mine = text.masked_beside(original, "-yours");
         let conflicts = merge(&masked_base, &masked_theirs, &masked_mine).err().unwrap_or_default();

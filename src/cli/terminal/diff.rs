@@ -33,7 +33,7 @@ impl DiffLine<'_> {
 /// Returns the diff between two versions of cluster.yaml, with secrets masked. `names` are the
 /// labels of `old` and `new` in the header. The result is empty if nothing has changed.
 pub fn difference(old: &YamlText, new: &YamlText, names: [&str; 2]) -> String {
-    let masked_old = old.masked_beside(old, "");
+    let masked_old = old.masked_text();
     let masked_new = new.masked_beside(old, CHANGED_SECRET_SUFFIX);
     unmasked_difference(&masked_old, &masked_new, names)
 }

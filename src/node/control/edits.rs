@@ -28,20 +28,15 @@ impl Control {
     ) -> Response {
         let byline = self.byline(stream, remote);
         let operator = remote.map(|it| byline.as_ref().map_or(it.name.as_str(), Byline::author));
-        match self.checked_edit(revision, body, operator) {
-            Ok(document) => self.propose_edit(Document { byline, ..document }),
-            Err(why) => refusal(&why),
-        }
+        let checked = self.checked_edit(revision, body, operator);
+        self.propose_edit(checked, byline)
     }
 
     /// Edits cluster.yaml on behalf of `operator`, without checking permissions. The web interface
     /// uses this to store an operator's own password.
     pub fn edit_as(&self, operator: &NodeId, revision: u64, body: &str) -> Response {
         let byline = author::of_operator(operator, self.driver.name());
-        match self.checked_edit(revision, body, None) {
-            Ok(document) => self.propose_edit(Document { byline, ..document }),
-            Err(why) => refusal(&why),
-        }
+        self.propose_edit(self.checked_edit(revision, body, None), byline)
     }
 
     /// Validates and reviews `body` as the cluster.yaml that replaces `revision`. Every node
@@ -76,7 +71,12 @@ impl Control {
         Ok(document)
     }
 
-    fn propose_edit(&self, mut document: Document) -> Response {
+    /// Proposes the result of `checked_edit` with its author, or refuses it.
+    fn propose_edit(&self, checked: Result<Document, String>, byline: Option<Byline>) -> Response {
+        let mut document = match checked {
+            Ok(document) => Document { byline, ..document },
+            Err(why) => return refusal(&why),
+        };
         let answer = self.driver.propose(document.revision, &mut document);
         let report = report::edit(answer.as_ref());
         Response::Edit(report::edit_advised(report, || self.driver.view()))

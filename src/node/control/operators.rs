@@ -202,12 +202,7 @@ impl RemoteCaller {
             return Some(Response::Edit(report::edit(Some(&ClientReply::Edited(moved)))));
         }
 
-        // An admin may make every edit, so its text need not be examined.
-        let needed = match (request, operator.permission) {
-            (Request::Edit { .. }, Permission::Admin) => Some(Permission::Admin),
-            _ => permissions::needed(request, committed, extensions),
-        };
-        match needed {
+        match permissions::needed(request, operator.permission, committed, extensions) {
             Some(needed) => self.check(needed, operator.permission, &summary(request)),
             None => Some(self.deny("only programs on the node itself may do this")),
         }

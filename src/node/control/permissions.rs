@@ -17,12 +17,14 @@ use quorate_wire::services::ServiceRequest;
 use crate::extension::Extension;
 
 /// Returns the minimum permission that a remote operator needs for `request`, or `None` if only
-/// local programs may send it. `committed` is the current cluster.yaml.
+/// local programs may send it. `committed` is the current cluster.yaml. An edit is not examined if
+/// the permission that the operator `holds` allows every edit.
 ///
 /// Pass an edit exactly as the client sent it, before its placeholders are replaced by the real
 /// secrets.
 pub fn needed(
     request: &Request,
+    holds: Permission,
     committed: &Document,
     extensions: &[Arc<dyn Extension>],
 ) -> Option<Permission> {
@@ -52,7 +54,9 @@ pub fn needed(
         },
         // An edit that only sets or clears temporary overrides, such as `standby`, is routine
         // operation.
-        Request::Edit { body, .. } if changes_only_overrides(committed, body, extensions) => {
+        Request::Edit { body, .. }
+            if holds < Permission::Admin && changes_only_overrides(committed, body, extensions) =>
+        {
             Some(Permission::Operate)
         }
         // A forced transfer needs the admin permission, because it may lose data.

@@ -14,7 +14,7 @@ use crate::masks::SecretFinder;
 use crate::yaml::YamlNode;
 use crate::yaml_edit::entries::name_of;
 use crate::yaml_edit::places::label_of;
-use crate::yaml_edit::resolve;
+use crate::yaml_edit::{resolve, value_at};
 
 /// The list whose entries have no names. They are identified by their content.
 pub(super) const WINDOWS: &str = "silences";
@@ -89,11 +89,8 @@ pub(crate) fn is_contained(
 ) -> bool {
     compare(base, wanted, &[]).iter().all(|change| {
         let depth = if change.path[0] == WINDOWS { 1 } else { change.path.len() };
-        let [wanted, now] = [wanted, now].map(|document| {
-            let tree = document.source.tree();
-            tree.at(&resolve(tree, &change.path[..depth]).ok()?)
-        });
-        wanted == now
+        let path = &change.path[..depth];
+        value_at(wanted.source.tree(), path) == value_at(now.source.tree(), path)
     })
 }
 
@@ -199,11 +196,15 @@ impl Comparison<'_> {
             self.changes.push(SettingChange { path, kind, has_secret: false });
         };
 
-        let (mut removed, mut added) = (only_in(old, new), only_in(new, old));
+        let mut removed = only_in(old, new);
+        let mut added = only_in(new, old);
         for is_same_window in [has_same_label, has_same_scope] {
             removed.retain(|window| {
                 let index = added.iter().position(|other| is_same_window(window, other));
-                index.map(|index| push(added.remove(index), ChangeKind::Changed)).is_none()
+                if let Some(index) = index {
+                    push(added.remove(index), ChangeKind::Changed);
+                }
+                index.is_none()
             });
         }
         for window in removed {

@@ -170,7 +170,7 @@ impl<'a> ConcurrentEdits<'a> {
 }
 
 fn value_at<'a>(tree: &'a YamlNode, path: &[PathStep]) -> Option<&'a YamlNode> {
-    tree.at(&resolve(tree, &step_names(path)).ok()?)
+    super::value_at(tree, &step_names(path))
 }
 
 /// Returns the part of `path` that must be checked for concurrent edits: everything up to and

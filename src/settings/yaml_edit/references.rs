@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::entries::named;
 use super::{
-    FILE, TextChange, UNUSUAL, YamlEdit, YamlEditError, YamlValue, batch, places, respell,
+    FILE, TextChange, UNUSUAL, YamlEdit, YamlEditError, YamlValue, apply_edits, batch, places,
+    respell,
 };
 use crate::edited::SideEffect;
 use crate::reader::Respelling;
@@ -166,7 +167,7 @@ pub(crate) fn drop_leftover_was(
             removals.extend(leftovers.map(|name| YamlEdit::at(&[list, name, "was"], None)));
         }
     }
-    batch::apply_all(text, &removals).map_err(|(_, error)| error)
+    apply_edits(text, &removals)
 }
 
 /// Adds `was` to each entry of the earlier revision `old` that has been renamed in the tree `now`. So
@@ -187,7 +188,7 @@ pub(super) fn undo_renames(now: &YamlNode, old: &YamlText) -> Result<YamlText, Y
             }
         }
     }
-    batch::apply_all(old, &edits).map_err(|(_, error)| error)
+    apply_edits(old, &edits)
 }
 
 /// Returns the names that an edit has removed: those in `known` that the edited tree `after` does

@@ -118,7 +118,7 @@ export async function cloneCheck(original) {
   // The node takes no null. An expected null means the same as this text.
   const text = JSON.stringify({ ...entryOf(draft.tree, 'checks', original), name, was: undefined, token: undefined },
     (key, value) => value ?? (value === null && /^(\/|\d|is$|not$)/.test(key) ? 'null' : undefined));
-  const note = /REDACTED-|\{"file":/.test(text)
+  const note = (hasMasks(text) || text.includes('{"file":'))
     && h('p.warning', `The copy uses the secrets of ${original}, and sends its secret files to the target that you enter. For another host, replace or remove each secret.`);
   openCheckForm(draft, JSON.parse(text), `Clone ${original}`, note);
 }
