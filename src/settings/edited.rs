@@ -7,6 +7,7 @@
 //! | the fields of a form | [`yaml_edit::changes::apply`] | forms and bulk actions |
 //! | a whole text | [`EditedDocument::of_text`] | `edit`, `apply` and a manual edit |
 //! | a whole text that was checked | [`EditedDocument::of_proposal`] | the daemon |
+//! | an earlier revision as a whole | [`EditedDocument::of_revision`] | `apply --revision` |
 //! | the number of a revision | [`yaml_edit::changes::going_back`] | "Go back" |
 
 use super::cluster::{self, ClusterDocument};
@@ -60,6 +61,19 @@ impl EditedDocument {
         let edited = Self::of_whole_file(base, &given, file)?;
         destination::refuse_moved_masks(&given, &base.source, file)?;
         Ok(edited)
+    }
+
+    /// Like [`Self::of_text`], for the `text` of an earlier revision. An entry that has been renamed
+    /// since then keeps its history.
+    pub fn of_revision(
+        base: &ClusterDocument,
+        text: &str,
+        file: &str,
+    ) -> Result<Self, ConfigError> {
+        let restored =
+            yaml_edit::undo_renames(base.source.tree(), &cluster::user_text(text, file)?)
+                .map_err(|error| ConfigError::new(file, error.to_string()))?;
+        Self::of_text(base, restored.text(), file)
     }
 
     /// Like [`Self::of_text`], for a text whose masks were checked by the program that made it.

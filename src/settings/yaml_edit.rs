@@ -48,7 +48,7 @@ use super::spans::Step;
 use super::yaml::{self, YamlNode};
 use super::{cluster, cluster::PRIORITY_DEFAULT};
 
-pub(super) use references::drop_leftover_was;
+pub(super) use references::{drop_leftover_was, undo_renames};
 pub(super) use rewrite::{rewrite, update};
 pub use value::YamlValue;
 

@@ -212,10 +212,13 @@ fn apply_text(
 
     // The masks in the text stand for the secrets of the base revision.
     let base = fetch_base(socket, &options.text, &current)?;
-    let mut edited =
-        EditedDocument::of_text(&base.or(&current).document, given, name).map_err(|problem| {
-            current.require_secrets().err().unwrap_or_else(|| invalid_text(problem))
-        })?;
+    let parse = match options.text {
+        ApplySource::File { .. } => EditedDocument::of_text,
+        ApplySource::Revision(_) => EditedDocument::of_revision,
+    };
+    let mut edited = parse(&base.or(&current).document, given, name).map_err(|problem| {
+        current.require_secrets().err().unwrap_or_else(|| invalid_text(problem))
+    })?;
 
     // If the text is based on an older revision, `commit` first merges it with the newer revisions,
     // and takes this step afterwards.

@@ -172,7 +172,7 @@ pub(crate) fn drop_leftover_was(
 
 /// Adds `was` to each entry of the earlier revision `old` that has been renamed in the tree `now`. So
 /// the entry keeps its history when that revision is restored.
-pub(super) fn undo_renames(now: &YamlNode, old: &YamlText) -> Result<YamlText, YamlEditError> {
+pub(crate) fn undo_renames(now: &YamlNode, old: &YamlText) -> Result<YamlText, YamlEditError> {
     let mut edits = Vec::new();
     for list in ["checks", "contacts"] {
         let [current, earlier]: [BTreeMap<_, _>; 2] =

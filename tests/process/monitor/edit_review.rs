@@ -59,6 +59,20 @@ fn no_way_to_edit_moves_the_check_of_a_page_to_the_main_page() {
 }
 
 #[test]
+fn an_earlier_revision_undoes_a_rename_as_a_rename() {
+    let cluster = one_node_after(&["check,add,old,beat=1h"]);
+    let node = &cluster.nodes[0];
+    let shown = node.ask(&["show"]).printed();
+    let renamed = shown.replace("name: old", "name: new, was: old").replace("1h", "2h");
+    apply(&cluster, &renamed).printed();
+
+    let outcome = node.ask(&["apply", "--revision", "2"]);
+    assert!(!outcome.stderr.contains("this removes"), "{}", outcome.stderr);
+    outcome.printed();
+    assert_has(&node.ask(&["show"]).printed(), &["name: old", "beat: 1h", "was: \"new\""]);
+}
+
+#[test]
 fn no_command_stores_a_damaged_mask() {
     let cluster = one_node_after(&["check,add,job,beat=1h,token=s3cret-0123456789"]);
     let node = &cluster.nodes[0];
