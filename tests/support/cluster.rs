@@ -133,6 +133,8 @@ impl Cluster {
             // lack that flag, and never wait for them.
             let flags: &[&str] = if requester.is_this_build() { &["--wait", "0s"] } else { &[] };
             let transfer = requester.ask(&[&["transfer", name], flags].concat());
+            // If the test fails, this tells why the transfer was refused.
+            eprint!("{}", transfer.stderr);
             (transfer.code == 0).then_some(())
         });
     }

@@ -134,6 +134,10 @@ fn a_failed_master_hook_is_still_reported_after_another_node_takes_over() {
     cluster.node("charlie").start();
     await_cause(cluster.node("charlie"), "held-back/gave-up on charlie");
 
+    // After giving up, charlie is held off for a minute, which is as long as `hand_to` waits.
+    cluster.node("charlie").ask(&["online", "charlie"]).printed();
+    await_cause(cluster.node("charlie"), "held-back/gave-up on charlie");
+
     // A successful run of the hook clears the finding.
     cluster.hand_to("charlie");
     await_all_is_well(cluster.node("alpha"));
