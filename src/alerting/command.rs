@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
+use quorate_protocol::time::WallTime;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::beats::Beats;
@@ -49,8 +50,7 @@ pub enum MonitorCommand {
     Silence {
         /// The check or voter to silence. `None` silences everything.
         check: Option<Name>,
-        /// How long the silence lasts, in milliseconds. Zero ends the check's silence, or all
-        /// silences if `check` is `None`.
+        /// How long the silence lasts, in milliseconds. Zero ends the silences of `check`.
         for_ms: u64,
         /// The user who made the request.
         by: String,
@@ -183,19 +183,19 @@ impl MonitorCommand {
                     }
                 }
             }
-            Self::Silence { check: None, for_ms: 0, .. } => record.silences.clear(),
+            // A silence replaces only those of the check or group that it names. A duration of zero
+            // thus ends them, because the new one expires immediately.
             Self::Silence { check, for_ms, by } => {
-                // A new silence replaces the old one for the same check. A duration of zero thus
-                // ends the old silence, because the new one expires immediately.
                 record.silences.retain(|silence| silence.check != check);
-                let until = now.after(Duration::from_millis(for_ms).min(SILENCE_MAX));
-                record.silences.push(Silence { check, until, by: short_line(&by) });
+                record.silences.push(Silence { check, ..silence_of_all(for_ms, &by, now) });
             }
             Self::SilenceGroup { group, for_ms, by } => {
-                for check in config.checks_in(&group) {
-                    let one = Self::Silence { check: Some(check.clone()), for_ms, by: by.clone() };
-                    one.apply(record, config, beats, moment)?;
-                }
+                record.silences.retain(|silence| silence.group.as_ref() != Some(&group));
+                record.silences.extend(config.checks_in(&group).map(|check| Silence {
+                    check: Some(check.clone()),
+                    group: Some(group.clone()),
+                    ..silence_of_all(for_ms, &by, now)
+                }));
             }
             Self::AddNote { check, text } => {
                 let text = one_line(&text, NOTE_BYTES_MAX).into();
@@ -214,6 +214,11 @@ impl MonitorCommand {
 
         Ok(())
     }
+}
+
+fn silence_of_all(for_ms: u64, by: &str, now: WallTime) -> Silence {
+    let until = now.after(Duration::from_millis(for_ms).min(SILENCE_MAX));
+    Silence { check: None, until, by: short_line(by), group: None }
 }
 
 fn find_check<'a>(

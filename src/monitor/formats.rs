@@ -302,6 +302,9 @@ pub struct NoticeReport {
 pub struct SilenceReport {
     /// The silenced check. Null if all checks are silenced.
     pub check: Option<String>,
+    /// The group as whose member the check was silenced. Null if the silence names the check.
+    #[serde(default)]
+    pub group: Option<String>,
     /// When the silence ends.
     pub until: String,
     /// Who set the silence, as USER@NODE.

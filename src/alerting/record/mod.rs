@@ -104,6 +104,9 @@ pub struct Silence {
     pub until: WallTime,
     /// The user who requested the silence.
     pub by: Arc<str>,
+    /// The group as whose member the check was silenced. The check may have other silences too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<Name>,
 }
 
 /// A message from an operator that is shown on the public status page.

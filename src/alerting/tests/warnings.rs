@@ -385,6 +385,46 @@ fn silencing_a_group_silences_its_checks_and_no_others() {
     assert_eq!(world.notices_for(0).len(), 3);
 }
 
+/// N5
+#[test]
+fn a_silence_shortens_only_those_of_the_check_or_group_that_it_names() {
+    let mut config = config(3, 2, 1);
+    (0..2).for_each(|index| check(&mut config, index).group = Some("web".into()));
+    let mut world = settled(3, config);
+    let of = |check: Option<usize>, minutes: u64| MonitorCommand::Silence {
+        check: check.map(check_name),
+        for_ms: minutes * 60_000,
+        by: "a".into(),
+    };
+    let of_group = |minutes: u64| MonitorCommand::SilenceGroup {
+        group: "web".into(),
+        for_ms: minutes * 60_000,
+        by: "a".into(),
+    };
+
+    // Each command, and the minutes for which the two checks are silenced afterwards.
+    for (command, minutes) in [
+        (of(Some(0), 600), [600, 0]),
+        (of_group(30), [600, 30]),
+        (of_group(900), [900, 900]),
+        (of_group(0), [600, 0]),
+        (of(None, 60), [600, 60]),
+        (of(None, 0), [600, 0]),
+        (of_group(30), [600, 30]),
+        (of(Some(1), 10), [600, 10]),
+        (of(Some(0), 0), [0, 10]),
+    ] {
+        world.command(command.clone());
+        world.run_for(2);
+        let now = world.now(0).wall;
+        let left = [0, 1].map(|index| {
+            let silence = world.committed.silence_of(&check_name(index), now);
+            silence.map_or(0, |it| it.until.since(now).as_secs().div_ceil(60))
+        });
+        assert_eq!(left, minutes, "after {command:?}");
+    }
+}
+
 /// M32
 #[test]
 fn a_second_cause_of_a_warning_is_reported_once() {

@@ -4,6 +4,8 @@
 //! and notes. Each sends a `MonitorCommand` to the daemon. The field `by`, which names the author,
 //! is left empty here and filled in by the daemon.
 
+use std::collections::BTreeSet;
+
 use quorate_alerting::command::{MonitorCommand, NOTE_BYTES_MAX};
 use quorate_alerting::record::{CheckState, NoticeKind};
 use quorate_cli::args::{Args, UsageError};
@@ -18,6 +20,7 @@ use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_cli::terminal::width::sanitized;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::as_ms;
+use quorate_settings::names;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
@@ -59,14 +62,15 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
         option("monthly", "TIMES", "every month: 'last Sun 02:00-04:00 UTC'"),
         option("from", "DATE", "once, from this time: '2027-03-01 22:00'"),
         option("until", "DATE", "until this time, in place of --for"),
-        switch("end", "end the silence; with --all, every silence"),
+        switch("end", "end the silence of CHECK, --group or --all"),
         switch("all", "all checks and nodes, in place of CHECK"),
         option("group", "GROUP", "each check of this group, in place of CHECK"),
         JSON,
     ],
     about: "Probes continue during a silence. If a check is still down when the silence\n\
             ends, the alert is sent then. The time is recorded as planned work, unless the\n\
-            check was down already. With --for, CHECK may also name a service or a voter.\n\n\
+            check was down already. With --for, CHECK may also name a service or a voter.\n\
+            A silence of a group or of all checks leaves the other silences as they are.\n\n\
             A schedule in place of --for adds a maintenance window to `silences` in\n\
             cluster.yaml. To remove the window, repeat the command with --end. Unless you\n\
             name a time zone, dates are in this machine's zone. So is a new schedule, unless\n\
@@ -269,7 +273,8 @@ fn success_message(socket: &ResolvedPath, command: &MonitorCommand) -> Result<St
             format!("{name} is acknowledged: no reminders and no escalation until it recovers")
         }
         MonitorCommand::Silence { check: None, for_ms: END_SILENCE, .. } => {
-            "all silences have ended".into()
+            let remaining = current_state()?.silences.into_iter().filter_map(|it| it.check);
+            with_remaining("the silence of all checks has ended", remaining.collect())
         }
         MonitorCommand::Silence { check: Some(check), for_ms: END_SILENCE, .. } => {
             // A silence whose `check` is `None` covers all checks, including this one.
@@ -287,10 +292,18 @@ fn success_message(socket: &ResolvedPath, command: &MonitorCommand) -> Result<St
             )
         }
         MonitorCommand::SilenceGroup { group, for_ms: END_SILENCE, .. } => {
-            if current_state()?.silences.iter().any(|silence| silence.check.is_none()) {
+            let silences = current_state()?.silences;
+            if silences.iter().any(|silence| silence.check.is_none()) {
                 format!("group {group} stays silenced with all checks: quorate silence --all --end")
             } else {
-                format!("the silences of the checks in group {group} have ended")
+                let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+                let is_member = |name: &String| {
+                    let check = settings.as_ref().and_then(|it| it.check(name));
+                    check.is_some_and(|it| it.group.as_ref() == Some(group))
+                };
+                let others = silences.into_iter().filter(|it| it.group.as_deref() != Some(group));
+                let remaining = others.filter_map(|it| it.check).filter(is_member).collect();
+                with_remaining(&format!("the silence of group {group} has ended"), remaining)
             }
         }
         MonitorCommand::SilenceGroup { group, for_ms, .. } => {
@@ -320,6 +333,16 @@ fn success_message(socket: &ResolvedPath, command: &MonitorCommand) -> Result<St
         | MonitorCommand::ContactWorks(_)
         | MonitorCommand::AdoptOutage(_) => "recorded".into(),
     })
+}
+
+/// Returns the message `ended`, with the checks that stay silenced.
+fn with_remaining(ended: &str, remaining: BTreeSet<String>) -> String {
+    if remaining.is_empty() {
+        return ended.to_owned();
+    }
+    let checks: Vec<&str> = remaining.iter().map(String::as_str).collect();
+    let checks = names::abridged(&checks, checks.len());
+    format!("{ended}; another silence still covers {checks}: quorate silence CHECK --end")
 }
 
 pub(crate) const CONTACT_TEST: CommandSpec = CommandSpec {

@@ -143,8 +143,12 @@ impl Printable for IncidentsReport {
         text += &incidents(&self.incidents, self.master.as_deref(), style);
 
         let mut silences = TextTable::new(&["silence", "until", "by"], style);
-        for SilenceReport { check, until, by } in &self.silences {
-            silences.add(&[check.as_deref().unwrap_or("all checks"), until, by], Tone::Warn, "");
+        for SilenceReport { check, group, until, by } in &self.silences {
+            let mut what = check.as_deref().unwrap_or("all checks").to_owned();
+            if let Some(group) = group {
+                what += &format!(" (group {group})");
+            }
+            silences.add(&[&what, until, by], Tone::Warn, "");
         }
 
         let mut notes = TextTable::new(&["note", "written", "about"], style);

@@ -187,6 +187,7 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
     let silences = view.record.silences.iter().filter(|it| view.now.wall < it.until);
     let silences = silences.map(|silence| SilenceReport {
         check: text(silence.check.as_ref()),
+        group: text(silence.group.as_ref()),
         until: time(silence.until),
         by: silence.by.to_string(),
     });

@@ -66,16 +66,16 @@ function postNote(check) {
 export const acknowledge = (name, about) => may('operate')
   && action('Acknowledge', () => record({ acknowledge: { name, by: '' } }, `Acknowledged: no more reminders about ${name}.`), { about, isPrimary: true });
 
-/** Ends the silence of `check`; if that is null, all silences. */
-const unsilence = check => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'All silences have ended.');
+/** Ends the silences of `check`; if that is null, the silence of all checks. */
+const unsilence = check => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'The silence of all checks has ended.');
 
-export const endSilence = ({ check }) => may('operate') && action(check ? 'End' : 'End all', () => unsilence(check), { about: check ?? 'silences' });
+export const endSilence = ({ check }) => may('operate') && action('End', () => unsilence(check), { about: check ?? 'all checks' });
 
 /** Ends the silence that covers the check `name`. A silence of everything cannot be ended for one check. */
 function endSilenceOf(name) {
   const isSilenced = check => store.incidents?.silences.some(one => one.check === check);
   return isSilenced(null)
-    ? confirmed('End silence', 'all checks and nodes', 'This check is silenced together with everything else. All silences end.', () => unsilence(null))
+    ? confirmed('End silence', 'all checks and nodes', 'This check is silenced together with everything else. Silences of single checks and of groups stay.', () => unsilence(null))
     : isSilenced(name) && action('End silence', () => unsilence(name));
 }
 

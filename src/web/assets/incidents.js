@@ -2,7 +2,7 @@
 
 import { acknowledge, endGroupSilence, endSilence, incidentControls, removeNote } from './controls.js';
 import { grouped, h } from './dom.js';
-import { joined, moment, rough } from './format.js';
+import { count, joined, moment, rough } from './format.js';
 import { adviceLine, listPanel, noteStep, noteText, notesOf, pill, timeline } from './parts.js';
 import { checkPath, findings, store } from './store.js';
 import { windowsPanel } from './windows.js';
@@ -53,17 +53,12 @@ function openEntry(incident) {
   return incidentEntry(incident, own && !incident.acknowledged_by && acknowledge(own, kind === 'finding' ? incident.reason : incident.subject));
 }
 
-/** The cluster silences a group check by check. Equal silences of all its checks are listed as one. */
+/** The cluster silences a group check by check. Those silences are listed as one. */
 function silenceEntries(silences) {
   const entry = (what, { until, by }, control) => h('li.ends', h('p', h('b', what), ` until ${moment(until)}, by ${by}`), control);
-  const single = new Map(silences.map(silence => [silence.check, silence])), ofGroups = [];
-  for (const [group, checks] of grouped(store.checks?.checks ?? [], check => check.group)) {
-    const own = [...new Set(checks.map(check => single.get(check.name)))];
-    if (!group || own.length < 2 || !own.every(one => one && one.until === own[0].until && one.by === own[0].by)) continue;
-    own.forEach(silence => single.delete(silence.check));
-    ofGroups.push(entry(`The group ${group} (${own.length} checks)`, own[0], endGroupSilence(group)));
-  }
-  return [...ofGroups, ...[...single.values()].map(silence => entry(silence.check ?? 'All checks', silence, endSilence(silence)))];
+  return [...grouped(silences, silence => silence.group ?? null)].flatMap(([group, own]) => group
+    ? entry(`The group ${group} (${count(own.length, 'check')})`, own[0], endGroupSilence(group))
+    : own.map(silence => entry(silence.check ?? 'All checks', silence, endSilence(silence))));
 }
 
 export function incidentsView() {

@@ -63,7 +63,7 @@ await play({
 
     await quorate(alpha, 'silence', '--all', '--for', '1h');
     await anna.begin('End silence: all checks and nodes');
-    await anna.finish('End silence', 'All silences have ended.');
+    await anna.finish('End silence', 'The silence of all checks has ended.');
     assert.deepEqual(JSON.parse(await quorate(charlie, 'incidents', '--json')).silences, []);
   },
 
