@@ -13,14 +13,11 @@ use serde::{Deserialize, Serialize};
 use crate::checks::beats::Beats;
 use crate::cluster::roster::Roster;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
-use crate::record::{Incident, Note, Record, Silence};
+use crate::notes::{self, NoRoom};
+use crate::record::{Incident, Record, Silence};
 use crate::sending::{outcome, quorum};
 use crate::time::Now;
 
-/// The maximum number of notes that are kept for the public status page.
-pub(crate) const NOTES_MAX: usize = 30;
-/// The maximum length of a note, in bytes.
-pub const NOTE_BYTES_MAX: usize = 1000;
 /// The maximum duration of a silence.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
@@ -84,11 +81,19 @@ pub enum CommandRefusal {
     NotABeat(Name),
     /// There is nothing to acknowledge.
     NoIncident(Name),
+    /// The notes about open outages take all the room.
+    NoRoomForNote,
 }
 
 impl fmt::Display for CommandRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, why) = match self {
+            Self::NoRoomForNote => {
+                return f.write_str(
+                    "the notes about open outages take all the room: remove some with `quorate \
+                     note --remove N`",
+                );
+            }
             Self::NoSuchCheck(name) => (name, "is not a check: `quorate check list` lists them"),
             Self::NoSuchGroup(name) => (name, "is not the `group` of any check"),
             Self::NotABeat(name) => (name, "is probed; only a check with `beat:` takes beats"),
@@ -198,14 +203,8 @@ impl MonitorCommand {
                 }));
             }
             Self::AddNote { check, text } => {
-                let text = one_line(&text, NOTE_BYTES_MAX).into();
-                // A repeated command replaces the last note instead of adding a duplicate.
-                record.notes.pop_if(|last| last.check == check && last.text == text);
-
-                // Drop the oldest notes to make room for the new one.
-                record.notes.drain(..record.notes.len().saturating_sub(NOTES_MAX - 1));
-                let number = record.next_number(now);
-                record.notes.push(Note { number, check, at: now, text });
+                notes::add(record, config, check, &text, now)
+                    .map_err(|NoRoom| CommandRefusal::NoRoomForNote)?;
             }
             Self::RemoveNote(number) => record.notes.retain(|note| note.number != number),
             Self::ContactWorks(contact) => outcome::note_test(record, &contact, now),

@@ -1,7 +1,7 @@
 //! The monitoring settings from cluster.yaml that determine verdicts and alerts. The settings for
 //! how to probe a target or reach a contact are in the monitor's `settings` module.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +28,19 @@ pub struct MonitorConfig {
     pub watch: WatchPolicy,
     /// The check that represents the nodes' own network connection (M28).
     pub uplink: Option<Name>,
+    /// The public pages, by name. The main page is missing while it has no checks.
+    pub pages: BTreeMap<Name, PageScope>,
+}
+
+/// The name of the main public page in `MonitorConfig::pages`. No page of a group can have it.
+pub const MAIN_PAGE: &str = "";
+
+/// What a public page shows.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PageScope {
+    /// A fingerprint of the page's groups, by which the page is recognized after a rename (M36).
+    pub groups: u32,
+    pub checks: BTreeSet<Name>,
 }
 
 impl MonitorConfig {

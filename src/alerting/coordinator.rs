@@ -34,6 +34,7 @@ use crate::command::{CommandRefusal, MonitorCommand};
 use crate::config::{CheckPolicy, MonitorConfig};
 use crate::message::{ContactMessage, Receipt};
 use crate::mutant::{MonitorRule, keeps};
+use crate::notes;
 use crate::probing::reports::ReportTable;
 use crate::record::{REASON_OMITTED, Record, SendAttempt, Subject};
 use crate::sending::dispatch::{Dispatcher, PermitRequest};
@@ -148,7 +149,8 @@ impl Coordinator {
         self.apply_config_edits(config, now);
         let record = &mut self.draft;
         record.limit_times(now.wall);
-        drop_obsolete_silences_and_notes(record, config, &self.voter_tracker.roster, now);
+        drop_obsolete_silences(record, config, &self.voter_tracker.roster, now);
+        notes::follow_edits(record, config);
         delivery::sync_contact_states(record, config);
 
         // Open and end incidents.
@@ -362,20 +364,11 @@ impl Coordinator {
     }
 }
 
-/// Drops the silences that have expired, and the silences and notes whose subject was removed.
-fn drop_obsolete_silences_and_notes(
-    record: &mut Record,
-    config: &MonitorConfig,
-    roster: &Roster,
-    now: Now,
-) {
+/// Drops the silences that have expired, and those whose subject was removed.
+fn drop_obsolete_silences(record: &mut Record, config: &MonitorConfig, roster: &Roster, now: Now) {
     record.silences.retain(|silence| now.wall < silence.until);
     record.silences.retain(|silence| match &silence.check {
         Some(name) => config.can_silence(name) || roster.has_service(name),
-        None => true,
-    });
-    record.notes.retain(|note| match &note.check {
-        Some(name) => config.checks.contains_key(name),
         None => true,
     });
 }

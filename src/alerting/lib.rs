@@ -24,6 +24,7 @@
 //! | [`cluster`] | incidents about voters, failovers, services and findings |
 //! | [`checks`] | verdicts and incidents of checks, beats and jobs |
 //! | [`sending`] | due notices, their delivery and retries, and the alert about a lost quorum |
+//! | [`notes`] | the audience of the notes of operators, and their limits |
 //!
 //! | word | meaning |
 //! |---|---|
@@ -52,6 +53,7 @@ pub mod policy;
 pub mod cluster;
 pub mod checks;
 pub mod sending;
+pub mod notes;
 // The entry points for the master.
 pub mod command;
 pub mod coordinator;

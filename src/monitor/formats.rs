@@ -311,7 +311,7 @@ pub struct SilenceReport {
     pub by: String,
 }
 
-/// A note on the public page.
+/// A note of an operator.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NoteReport {
@@ -321,8 +321,14 @@ pub struct NoteReport {
     pub check: Option<String>,
     /// When the note was written.
     pub time: String,
-    /// The text of the note.
+    /// The text of the note, which may have several lines.
     pub text: String,
+    /// The number of the check's incident during which the note was written, or null.
+    #[serde(default)]
+    pub incident: Option<u64>,
+    /// The paths of the public pages that show the note. Missing in the JSON of a public page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pages: Option<Vec<String>>,
 }
 
 /// The output of `quorate report --json`: the uptime of all checks in one period.
@@ -430,7 +436,7 @@ pub struct PublicStatusReport {
     /// The open incidents of the public checks, followed by the ended ones. Both groups are sorted
     /// newest first.
     pub incidents: Vec<PublicIncidentReport>,
-    /// The general notes and the notes about public checks, newest first.
+    /// The notes that were posted for this page, newest first.
     pub notes: Vec<NoteReport>,
 }
 

@@ -77,6 +77,10 @@ pub struct Record {
     pub silences: Vec<Silence>,
     /// The notes that were created with `quorate note`, oldest first.
     pub notes: Vec<Note>,
+    /// While there are notes, the public pages with the fingerprints of their groups. They are used
+    /// to detect renames (M36).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pages: BTreeMap<Name, u32>,
     /// The nodes whose probes fail because their own network connection is down (M3).
     pub isolated: Vec<Name>,
     /// The state needed to monitor the cluster itself.
@@ -119,6 +123,10 @@ pub struct Note {
     /// When the note was written.
     pub at: WallTime,
     pub text: Arc<str>,
+    /// The pages that may show the note (M36). Releases up to 1.3 store none. The master then fills
+    /// in the pages that show the note at that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audience: Option<BTreeSet<Name>>,
 }
 
 impl Record {

@@ -19,6 +19,7 @@ mod identity;
 mod jobs;
 mod messages;
 mod noise;
+mod notes;
 mod reach;
 mod sim;
 mod times;

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_alerting::command::{MonitorCommand, NOTE_BYTES_MAX};
+use quorate_alerting::command::MonitorCommand;
+use quorate_alerting::notes::{self, NOTE_BYTES_MAX};
 use quorate_alerting::record::{CheckState, NoticeKind};
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::{ClientError, committed};
@@ -168,8 +169,9 @@ pub(crate) const NOTE: CommandSpec = CommandSpec {
         option("remove", "N", "remove the note with this number"),
         JSON,
     ],
-    about: "TEXT is plain text of at most 1000 bytes. The last 30 notes are kept;\n\
-            `quorate incidents` lists them with their numbers.",
+    about: "TEXT is plain text of at most 1000 bytes. The note appears only on the pages that\n\
+            show CHECK now; without --check, only on the main page. Each page keeps its last\n\
+            30 notes, and those about an open outage. `quorate incidents` lists the notes.",
     exits: RECORDING,
     examples: "quorate note 'Orders are delayed.' --check shop",
     ..spec("note", Monitor, "put a note on the public status page", |args| {
@@ -191,7 +193,7 @@ fn note(args: &mut Args) -> Result<MonitorCommand, UsageError> {
 }
 
 /// Returns the action that sends `command` to the daemon, which changes the incident record.
-fn record(command: MonitorCommand, format: Format) -> Parsed {
+fn record(mut command: MonitorCommand, format: Format) -> Parsed {
     action(move |paths, console| {
         let socket = &paths.socket;
         let mut message = success_message(socket, &command)?;
@@ -204,8 +206,17 @@ fn record(command: MonitorCommand, format: Format) -> Parsed {
         if let Err(ClientError::Refused(_)) = response
             && let Some(corrected) = with_corrected_case(socket, &command)
         {
-            message = success_message(socket, &corrected)?;
-            response = ask(socket, MonitorRequest::Record(corrected));
+            command = corrected;
+            message = success_message(socket, &command)?;
+            response = ask(socket, MonitorRequest::Record(command.clone()));
+        }
+
+        // The master decides which pages show a note.
+        if let MonitorCommand::AddNote { check, text } = &command
+            && response.is_ok()
+            && let Some(pages) = pages_of_note(socket, check.as_deref(), text)
+        {
+            message = describe_audience(&pages);
         }
 
         // Reports from jobs print nothing on success, because cron mails any output.
@@ -222,6 +233,24 @@ fn record(command: MonitorCommand, format: Format) -> Parsed {
         let outcome = response.map(|_| message).map_err(ClientError::into_final);
         print_outcome(outcome, None, format, console)
     })
+}
+
+/// Returns the pages that show the newest note with this `check` and `text`. Returns `None` if the
+/// daemon does not report them.
+fn pages_of_note(socket: &ResolvedPath, check: Option<&str>, text: &str) -> Option<Vec<String>> {
+    let recorded: IncidentsReport = report(socket, MonitorRequest::Incidents(0)).ok()?;
+    let text = notes::stored_text(text);
+    recorded.notes.into_iter().find(|it| it.check.as_deref() == check && it.text == text)?.pages
+}
+
+fn describe_audience(pages: &[String]) -> String {
+    if pages.is_empty() {
+        return "the note is recorded, but not public, and stays so: a public note requires a check \
+                with `public: true`; the page of a group shows only notes with --check"
+            .into();
+    }
+    let paths: Vec<&str> = pages.iter().map(String::as_str).collect();
+    format!("the note is on the public page {}", names::abridged(&paths, paths.len()))
 }
 
 /// Corrects the letter case of the check, contact, voter or group name in `command`. For example,
@@ -310,16 +339,7 @@ fn success_message(socket: &ResolvedPath, command: &MonitorCommand) -> Result<St
             let until = clock::wall_seconds(core::time::Duration::from_millis(*for_ms));
             format!("no alerts about the checks in group {group} until {until}")
         }
-        MonitorCommand::AddNote { check, .. } => {
-            let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
-            if settings.is_some_and(|it| it.publishes_note(check.as_ref())) {
-                "the note is on the public page".into()
-            } else {
-                "the note is recorded, but not public: that requires a check with `public: true`; \
-                 the page of a group shows only notes with --check"
-                    .into()
-            }
-        }
+        MonitorCommand::AddNote { .. } => "the note is recorded".into(),
         MonitorCommand::RemoveNote(number) => {
             if current_state()?.notes.iter().any(|note| note.number == *number) {
                 format!("note {number} is removed")

@@ -75,7 +75,7 @@ fn reports(settings: &Monitoring) -> Vec<PageReport> {
     let all = settings.pages.iter().map(|page| PageReport {
         schema: SCHEMA,
         name: page.name.to_string(),
-        path: format!("/public/{}/", page.name),
+        path: settings::pages::path_of(&page.name),
         groups: page.groups.iter().map(ToString::to_string).collect(),
         checks: settings.checks_on(page).iter().map(|check| check.name.to_string()).collect(),
     });

@@ -151,10 +151,17 @@ impl Printable for IncidentsReport {
             silences.add(&[&what, until, by], Tone::Warn, "");
         }
 
-        let mut notes = TextTable::new(&["note", "written", "about"], style);
-        for NoteReport { number, check, time, text } in &self.notes {
+        let mut notes = TextTable::new(&["note", "written", "shown on", "about"], style);
+        for NoteReport { number, check, time, text, pages, .. } in &self.notes {
             let about = check.as_deref().unwrap_or("-");
-            notes.add(&[&number.to_string(), time, about], Tone::Quiet, text);
+            let shown = match pages.as_deref() {
+                None => "unknown".to_owned(),
+                Some([]) => "no page".to_owned(),
+                Some([only]) => only.clone(),
+                Some(all) => count(all.len(), "page"),
+            };
+            let lines = text.lines().map(str::to_owned).collect();
+            notes.add_with_remarks(&[&number.to_string(), time, &shown, about], Tone::Quiet, lines);
         }
 
         text + &silences.text() + &notes.text()

@@ -154,6 +154,7 @@ impl CommittedState {
             contacts: BTreeMap::new(),
             watch: WatchPolicy::OFF,
             uplink: None,
+            pages: BTreeMap::new(),
             definitions: ByEntry::EMPTY,
         };
         self.monitoring().map_or(&NONE, |settings| &settings.config)

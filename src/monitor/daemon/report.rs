@@ -17,7 +17,7 @@ use quorate_alerting::config::{CheckMode, CheckPolicy, MonitorConfig};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::NodeReport;
 use quorate_alerting::record::{
-    CheckState, Incident, NoticeKind, Recipient, Subject, SubjectState,
+    CheckState, Incident, Note, NoticeKind, Recipient, Subject, SubjectState,
 };
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
@@ -36,7 +36,7 @@ use crate::formats::{
     ReportedSeverity, ReportedState, SilenceReport, UptimeReport, UptimesReport,
 };
 use crate::history::UptimeHistory;
-use crate::settings::Check;
+use crate::settings::{Check, pages};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long a failed try is mentioned in the list of checks.
@@ -191,19 +191,36 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
         until: time(silence.until),
         by: silence.by.to_string(),
     });
-    let notes = view.record.notes.iter().rev().map(|note| NoteReport {
-        number: note.number,
-        check: text(note.check.as_ref()),
-        time: time(note.at),
-        text: note.text.to_string(),
+    let all = view.all_incidents(history);
+    let notes = view.record.notes.iter().rev().map(|note| {
+        let of_check = all
+            .iter()
+            .filter(|it| note.check.is_some() && it.subject.check() == note.check.as_ref());
+        let during = of_check.filter(|it| note.is_within(it.began(), it.ended));
+        // An outage takes precedence over a warning, and a lasting outage over its flapping.
+        let incident = during.max_by_key(|it| (!it.is_warning, it.number)).map(|it| it.number);
+        let pages = note.pages(&view.settings.config).map(|name| pages::path_of(name)).collect();
+        NoteReport { pages: Some(pages), ..self::note(note, incident) }
     });
 
     IncidentsReport {
         schema: SCHEMA,
         master: text(view.master.as_ref()),
-        incidents: newest(view, &view.all_incidents(history), ended_max),
+        incidents: newest(view, &all, ended_max),
         silences: silences.collect(),
         notes: notes.collect(),
+    }
+}
+
+/// Returns what a visitor may know about `note`, which was written during `incident`.
+pub fn note(note: &Note, incident: Option<u64>) -> NoteReport {
+    NoteReport {
+        number: note.number,
+        check: text(note.check.as_ref()),
+        time: time(note.at),
+        text: note.text.to_string(),
+        incident,
+        pages: None,
     }
 }
 

@@ -287,7 +287,7 @@ fn read(
         return Ok(None);
     }
 
-    Ok(Some(Monitoring {
+    let mut monitoring = Monitoring {
         cluster: cluster.into(),
         config,
         checks,
@@ -299,7 +299,9 @@ fn read(
         public,
         pages,
         secret_files: secret_files::read(table.tree()),
-    }))
+    };
+    monitoring.config.pages = monitoring.page_scopes();
+    Ok(Some(monitoring))
 }
 
 /// Rejects a cluster.yaml that has checks and exceeds the size limit.

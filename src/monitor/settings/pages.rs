@@ -6,13 +6,16 @@
 //! main page. That holds even if the customer's page is removed, the group is misspelled, or a node
 //! runs an older release.
 
+use std::collections::BTreeMap;
+
+use quorate_alerting::config::{MAIN_PAGE, PageScope};
 use quorate_protocol::text::Name;
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
 use quorate_settings::names::abridged;
 use quorate_settings::reader::{Field, Table};
 
-use super::{Check, Monitoring, NAME, PublicPage};
+use super::{Check, Monitoring, NAME, PublicPage, definition};
 
 pub const PAGES_MAX: usize = 200;
 /// Names that a page cannot have, because the main page uses them as URL paths.
@@ -67,13 +70,22 @@ impl Monitoring {
         public.filter(|it| !it.group.as_ref().is_some_and(has_page)).map(AsRef::as_ref).collect()
     }
 
-    /// Returns whether a note about `check` would appear on any public page. If `check` is `None`,
-    /// the note is a general one, which only the main page shows.
-    pub(crate) fn publishes_note(&self, check: Option<&Name>) -> bool {
-        let main = self.checks_on_main_page();
-        let Some(check) = check else { return !main.is_empty() };
-        let others = self.pages.iter().flat_map(|page| self.checks_on(page));
-        others.chain(main).any(|it| it.name == *check)
+    /// Returns what each public page shows, for `MonitorConfig::pages`.
+    pub(super) fn page_scopes(&self) -> BTreeMap<Name, PageScope> {
+        let scope = |groups: &[Name], checks: Vec<&Check>| PageScope {
+            groups: definition::fingerprint(&groups.join("\n")),
+            checks: checks.iter().map(|check| check.name.clone()).collect(),
+        };
+
+        let mut scopes = BTreeMap::new();
+        for page in &self.pages {
+            scopes.insert(page.name.clone(), scope(&page.groups, self.checks_on(page)));
+        }
+        let main = scope(&[], self.checks_on_main_page());
+        if !main.checks.is_empty() {
+            scopes.insert(MAIN_PAGE.into(), main);
+        }
+        scopes
     }
 
     /// Returns a message for the user with the address of the page `name` and the checks that it
@@ -86,6 +98,11 @@ impl Monitoring {
             count => format!("/public/{name}/ shows {}", abridged(&checks, count)),
         })
     }
+}
+
+/// Returns the path of the URL of the page `name`.
+pub fn path_of(name: &str) -> String {
+    if name == MAIN_PAGE { "/public/".to_owned() } else { format!("/public/{name}/") }
 }
 
 /// Returns the names of the pages, in the order in which cluster.yaml lists them.

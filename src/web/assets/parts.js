@@ -1,7 +1,7 @@
 // Small elements that several views use, of the status page and of the public page.
 
 import { byId, h, show } from './dom.js';
-import { HOUR, abridged, instant, joined, latency, moment } from './format.js';
+import { abridged, instant, joined, latency, moment } from './format.js';
 
 export const pill = (state, words = state) => h('span.pill', { 'data-state': state }, words);
 
@@ -48,13 +48,14 @@ export const timeline = steps => h('ol.steps', steps.filter(([time]) => time)
   .sort(([one], [other]) => Date.parse(one) - Date.parse(other))
   .map(([time, state, content]) => h('li', { 'data-state': state }, h('time', moment(time)), ' ', content)));
 
-/** The notes on a check during its incident and the hour after it, oldest first. */
-export const notesOf = ({ check, since, ended }, notes) => notes.filter(note => check && note.check === check
-  && note.time >= since && !(Date.parse(note.time) > Date.parse(ended) + HOUR)).reverse();
+/** The notes that were posted during an incident, oldest first. */
+export const notesOf = ({ number }, notes) => notes.filter(note => note.incident === number).reverse();
 
-export const noteStep = note => [note.time, 'maintenance', note.text];
+export const noteStep = note => [note.time, 'maintenance', h('span.lines', note.text)];
 
-export const noteText = note => h('div', h('p', note.text), h('small', joined(note.check, moment(note.time))));
+/** Only operators are told the `pages` that show a note. */
+export const noteText = ({ text, check, time, pages }) => h('div', h('p.lines', text),
+  h('small', joined(check, moment(time), pages && (pages.length ? `on ${abridged(pages)}` : 'not public'))));
 
 /** Sets the headline, and gives the icon of the tab its colour. */
 export function announce(state, text) {

@@ -14,7 +14,7 @@ use quorate_wire::json;
 use quorate_wire::words::Vocabulary;
 use serde::Serialize;
 
-use crate::public::files::escaped;
+use crate::public::files::{escaped, escaped_lines};
 use crate::public::status::PublicStatus;
 
 struct Entry {
@@ -45,7 +45,7 @@ pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
     for Entry { id, at, title, text } in entries {
         let at = time(at);
         let title = escaped(&title);
-        let text = escaped(&text);
+        let text = escaped_lines(&text);
         xml += &format!(
             "<entry><id>{id}</id><title>{title}</title><updated>{at}</updated>\
              <link href=\"./\"/><content type=\"text\">{text}</content></entry>\n"

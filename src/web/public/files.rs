@@ -34,7 +34,7 @@ pub(super) fn public_page(settings: &PublicPage, headline: &str) -> HttpResponse
         ("headline", &escaped(headline)),
         ("logo", &logo.unwrap_or_default()),
         ("link", &link.unwrap_or_default()),
-        ("text", &settings.text.lines().map(escaped).collect::<Vec<_>>().join("\n")),
+        ("text", &escaped_lines(&settings.text)),
     ];
 
     let lines = format!("{POLICY}; base-uri 'self'\r\n");
@@ -47,6 +47,11 @@ pub(super) fn public_asset(path: &str) -> Option<HttpResponse> {
         return Some(file("public_base.js", include_str!("assets/public_base.js")));
     }
     ASSETS.asset(path)
+}
+
+/// Like [`escaped`], but keeps the line breaks.
+pub(super) fn escaped_lines(text: &str) -> String {
+    text.lines().map(escaped).collect::<Vec<_>>().join("\n")
 }
 
 /// Escapes `text` for use in an element or attribute of HTML or XML (N7).

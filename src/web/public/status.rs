@@ -11,7 +11,7 @@ use quorate_alerting::record::{CheckState, Incident, Note, Subject};
 use quorate_monitor::daemon::http::uptime::{downtimes, total};
 use quorate_monitor::daemon::{MonitorView, report};
 use quorate_monitor::formats::{
-    NoteReport, PublicCheckReport, PublicIncidentReport, PublicState, PublicStatusReport,
+    PublicCheckReport, PublicIncidentReport, PublicState, PublicStatusReport,
 };
 use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
 use quorate_monitor::settings::{Check, PublicPage};
@@ -43,7 +43,7 @@ pub(super) struct PublicStatus {
     pub(super) now: WallTime,
     pub(super) checks: Vec<PublicCheck>,
     pub(super) incidents: Vec<PublicIncident>,
-    /// The notes that operators have published, newest first.
+    /// The notes that were posted for this page, newest first.
     pub(super) notes: Vec<Note>,
 }
 
@@ -118,13 +118,7 @@ impl PublicStatus {
 
         let view = facts.view;
         let recent_notes = view.record.notes.iter().rev().filter(|note| note.at >= facts.from);
-        let notes = recent_notes.filter(|note| match &note.check {
-            Some(check) => names.contains(check),
-            // A note that is not about a particular check is shown only on the main page, whose
-            // `name` is empty. The other pages are each for one group of customers, and the note
-            // may not be meant for them.
-            None => name.is_empty(),
-        });
+        let notes = recent_notes.filter(|note| note.is_on(name, &view.settings.config));
 
         Self {
             name: name.to_owned(),
@@ -175,11 +169,11 @@ impl PublicStatus {
             ended: incident.ended.map(report::time),
             state: incident.state.into(),
         };
-        let note = |note: &Note| NoteReport {
-            number: note.number,
-            check: note.check.as_deref().map(str::to_owned),
-            time: report::time(note.at),
-            text: note.text.to_string(),
+        let note = |note: &Note| {
+            let of_check =
+                self.incidents.iter().filter(|it| Some(&it.check) == note.check.as_ref());
+            let during = of_check.filter(|it| note.is_within(it.since, it.ended));
+            report::note(note, during.max_by_key(|it| it.state).map(|it| it.number))
         };
 
         json::of(&PublicStatusReport {

@@ -366,7 +366,7 @@ impl World {
         self.try_command(command).unwrap();
     }
 
-    pub(super) fn try_command(&mut self, command: MonitorCommand) -> Result<(), CommandRefusal> {
+    pub(crate) fn try_command(&mut self, command: MonitorCommand) -> Result<(), CommandRefusal> {
         let now = self.now(self.master.as_ref().unwrap().node);
         self.master.as_mut().unwrap().coordinator.command(&self.config, command, now)
     }

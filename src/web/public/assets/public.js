@@ -50,9 +50,8 @@ function incidentEntry(incident) {
 }
 
 /** Planned maintenance, and the notes of the last week that belong to no incident. */
-function notices({ checks, incidents, notes, time }) {
-  const placed = incidents.flatMap(incident => notesOf(incident, notes));
-  const recent = notes.filter(note => !placed.includes(note) && Date.parse(time) - Date.parse(note.time) < 7 * DAY);
+function notices({ checks, notes, time }) {
+  const recent = notes.filter(note => !note.incident && Date.parse(time) - Date.parse(note.time) < 7 * DAY);
   const windows = grouped(checks.filter(check => check.maintenance_until),
     check => `${check.maintenance_from ? moment(check.maintenance_from) : 'Now'} – ${moment(check.maintenance_until)}`);
   const names = own => own.length > 5 ? `${own.length} services` : own.map(check => check.name).join(', ');

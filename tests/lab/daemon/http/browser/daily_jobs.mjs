@@ -77,7 +77,7 @@ await play({
   async 'a note, a silence and maintenance are set, listed and removed'() {
     await anna.begin('Post a note');
     await anna.enter({ Text: `note ${MARKUP}` });
-    await anna.finish('Post', 'The note is posted.');
+    await anna.finish('Post', /The note is (posted on \/public\/|recorded, but no public page)/);
     await anna.begin('Silence');
     await anna.finish('Silence', `${CHECK}: silenced`);
     await anna.begin('Plan maintenance');
