@@ -19,6 +19,7 @@ use super::{ConfigError, YamlText, destination, masks};
 pub struct EditedDocument {
     pub document: ClusterDocument,
     pub(crate) scope: EditScope,
+    pub(crate) omissions: Omissions,
     /// The name of the text in messages.
     pub(crate) file: String,
 }
@@ -29,6 +30,15 @@ pub(crate) enum EditScope {
     /// Some keys. quorate has added the other changes, to keep the file valid.
     Keys(Vec<SideEffect>),
     WholeFile,
+}
+
+/// What it means that the edited file lacks a key which the stored one has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Omissions {
+    /// The user has removed the key by name, or the client has reviewed the edit already.
+    Deliberate,
+    /// The user has replaced a whole entry or file, and may not have known of the key.
+    Doubtful,
 }
 
 /// A change that the user has not asked for, as a sentence.
@@ -51,7 +61,9 @@ impl EditedDocument {
         // and the daemon restores them.
         let (document, _) = cluster::with_usual_entries(&text, FILE)
             .map_err(|problem| places::name_if_unchanged(before.tree(), &text, problem))?;
-        Ok(Self { document, scope: EditScope::Keys(effects), file: FILE.to_owned() })
+        let replaces_entry = edits.iter().any(|edit| matches!(edit, YamlEdit::PutEntry(..)));
+        let omissions = if replaces_entry { Omissions::Doubtful } else { Omissions::Deliberate };
+        Ok(Self { document, scope: EditScope::Keys(effects), omissions, file: FILE.to_owned() })
     }
 
     /// Parses `text`, which a user has written to replace `base`. Its masks stand for the secrets of
@@ -78,7 +90,8 @@ impl EditedDocument {
 
     /// Like [`Self::of_text`], for a text whose masks were checked by the program that made it.
     pub fn of_proposal(base: &ClusterDocument, text: &str) -> Result<Self, ConfigError> {
-        Self::of_whole_file(base, &cluster::user_text(text, FILE)?, FILE)
+        let edited = Self::of_whole_file(base, &cluster::user_text(text, FILE)?, FILE)?;
+        Ok(Self { omissions: Omissions::Deliberate, ..edited })
     }
 
     pub(crate) fn of_whole_file(
@@ -96,7 +109,12 @@ impl EditedDocument {
             let of_typed = (typed != restored).then(|| ClusterDocument::strictly(&typed, file));
             of_typed.and_then(Result::err).unwrap_or(problem)
         })?;
-        Ok(Self { document, scope: EditScope::WholeFile, file: file.to_owned() })
+        Ok(Self {
+            document,
+            scope: EditScope::WholeFile,
+            omissions: Omissions::Doubtful,
+            file: file.to_owned(),
+        })
     }
 
     /// Applies further `edits`, which complete or correct those of the user.

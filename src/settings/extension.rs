@@ -103,10 +103,21 @@ pub struct SectionsReview {
     pub renames: Vec<Rename>,
     /// Warnings about entries that the user may have meant to rename.
     pub missed_renames: Vec<String>,
-    /// One sentence for each public page that gains checks.
+    pub pages: PagesReview,
+}
+
+/// What an edit does to the public pages.
+#[derive(Default)]
+pub struct PagesReview {
+    /// One sentence for each page that gains checks, and one about badges that get another URL.
     pub publications: Vec<String>,
+    /// One sentence for each page that gets checks, with their history, from another group's page.
+    pub moved_histories: Vec<String>,
     /// The reason for refusing the edit, if it publishes checks as a side effect.
     pub disclosure: Option<String>,
+    /// The reason for refusing the edit, if it publishes checks by leaving out `public: false`. That
+    /// does not apply if the user has removed the key by name.
+    pub unhiding: Option<String>,
 }
 
 /// The kinds of named entries in the monitoring sections.

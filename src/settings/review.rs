@@ -10,7 +10,7 @@ mod wording;
 use quorate_system::time_zone;
 
 use super::cluster::ClusterDocument;
-use super::edited::{EditScope, EditedDocument, SideEffect};
+use super::edited::{EditScope, EditedDocument, Omissions, SideEffect};
 use super::{ConfigError, check, extension};
 
 pub use comparison::{ChangeKind, Rename, SettingChange, changes};
@@ -31,8 +31,10 @@ pub struct EditReview {
     /// The user is asked before such an edit is made.
     pub lost_windows: Vec<String>,
     pub ended_overrides: Vec<EndedOverride>,
-    /// One sentence for each public page that gains checks.
+    /// One sentence for each public page that gains checks, and one about renamed badges.
     pub publications: Vec<String>,
+    /// One sentence for each public page that gets the history of checks from another group's page.
+    pub moved_histories: Vec<String>,
     /// The warnings that did not apply before the edit. Each begins with `warning: `.
     pub warnings: Vec<String>,
     /// The reasons why the edit must not be made.
@@ -48,7 +50,7 @@ impl EditReview {
 
 /// Reviews the edit from `old` to `edited`. `now_ms` is in milliseconds since the Unix epoch.
 pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> EditReview {
-    let EditedDocument { document: new, scope, file } = edited;
+    let EditedDocument { document: new, scope, omissions, file } = edited;
     let sections = extension::review(old, new);
     let changes = comparison::compare(old, new, &sections.renames);
 
@@ -57,7 +59,8 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
         references: Vec::new(),
         lost_windows: Vec::new(),
         ended_overrides: ended_overrides(old, new),
-        publications: sections.publications,
+        publications: sections.pages.publications,
+        moved_histories: sections.pages.moved_histories,
         warnings: added(&check::document_warnings(old), check::document_warnings(new)),
         refusals: Vec::new(),
         changes,
@@ -87,7 +90,12 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
         }
     }
 
-    review.refusals.extend(sections.disclosure.map(|why| ConfigError::new(file, why)));
+    let unhiding = match omissions {
+        Omissions::Deliberate => None,
+        Omissions::Doubtful => sections.pages.unhiding,
+    };
+    let leaks = sections.pages.disclosure.into_iter().chain(unhiding);
+    review.refusals.extend(leaks.map(|why| ConfigError::new(file, why)));
     review
 }
 

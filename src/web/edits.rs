@@ -2,7 +2,8 @@
 //!
 //! Each edit is applied to the newest committed revision, and the operator is authorized against
 //! that same revision. If another edit is committed first, the edit is retried. Every edit is
-//! reviewed, and one that deletes a maintenance window needs the operator's consent.
+//! reviewed. One that deletes a maintenance window, or shows the history of a check to another
+//! customer, needs the operator's consent.
 
 use std::time::Duration;
 
@@ -255,15 +256,20 @@ fn accepted(newest: &Document, edited: &EditedDocument) -> Result<EditReview, Ch
     review.accepted().map_err(|refusal| ChangeError::at(&edited.document.source, refusal))
 }
 
-/// Fails if the edit deletes a maintenance window, and the request does not accept that. The browser
-/// then asks the operator, and repeats the request.
+/// Fails if the edit deletes a maintenance window or moves a history to another page, and the
+/// request does not accept that. The browser then asks the operator, and repeats the request.
 fn require_consent(call: &ApiCall<'_>, review: &EditReview) -> Result<(), ApiError> {
-    let unseen = review.lost_windows.iter().find(|it| !call.body.accepted.contains(it));
-    let Some(loss) = unseen else { return Ok(()) };
-    Err(ApiError {
-        details: Box::new(json!({"lost_windows": review.lost_windows})),
-        ..ApiError::new(409, &format!("nothing was changed yet: with this edit, {loss}"))
-    })
+    let effects =
+        [("lost_windows", &review.lost_windows), ("moved_histories", &review.moved_histories)];
+    for (kind, sentences) in effects {
+        if let Some(unseen) = sentences.iter().find(|it| !call.body.accepted.contains(it)) {
+            return Err(ApiError {
+                details: Box::new(json!({kind: sentences})),
+                ..ApiError::new(409, &format!("nothing was changed yet: with this edit, {unseen}"))
+            });
+        }
+    }
+    Ok(())
 }
 
 fn as_json(review: &EditReview) -> Value {
@@ -273,6 +279,7 @@ fn as_json(review: &EditReview) -> Value {
         "references": review.references,
         "lost_windows": review.lost_windows,
         "publications": review.publications,
+        "moved_histories": review.moved_histories,
         "warnings": review.warnings,
         "refusals": review.refusals.iter().map(|it| it.message.as_str()).collect::<Value>(),
     })

@@ -113,7 +113,7 @@ struct ApiBody {
     changes: Vec<PathChange>,
     /// The conflicts that the operator has seen, and wants to overwrite.
     shown: Option<ShownConflicts>,
-    /// The sentences about deleted maintenance windows to which the operator has agreed.
+    /// The sentences about further effects of the edit to which the operator has agreed.
     accepted: Vec<String>,
     /// The check that `/api/probe` should run, or whose schedule `zone` applies to.
     check: Option<String>,

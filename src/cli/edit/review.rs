@@ -44,8 +44,11 @@ pub fn show_warnings(
 
 /// Prints what is easily overlooked in the diff of an edit.
 pub fn show_consequences(review: &EditReview, console: &mut Console<'_>) {
-    let EditReview { secrets, references, lost_windows, publications, .. } = review;
-    for sentence in [secrets, references, lost_windows, publications].into_iter().flatten() {
+    let EditReview { secrets, references, lost_windows, publications, moved_histories, .. } =
+        review;
+    for sentence in
+        [secrets, references, lost_windows, publications, moved_histories].into_iter().flatten()
+    {
         console.note(&format!("note: {sentence}"));
     }
 }

@@ -21,6 +21,7 @@ pub mod web;
 pub mod review;
 pub(crate) mod secret_files;
 mod edit_review;
+mod publications;
 pub mod fragment;
 pub mod contacts;
 pub mod providers;

@@ -18,7 +18,7 @@ use super::{
     follow_references, path_of, places, references,
 };
 use crate::cluster::{self, ClusterDocument};
-use crate::edited::{EditScope, EditedDocument};
+use crate::edited::{EditScope, EditedDocument, Omissions};
 use crate::error::ConfigError;
 use crate::spans::{Spans, Step};
 use crate::yaml::{self, YamlNode};
@@ -103,7 +103,12 @@ pub fn apply(changes: &[PathChange], now: &ClusterDocument) -> Result<EditedDocu
     let document = cluster::normalized(&restored, FILE).map_err(|problem| {
         ChangeError::at(&restored, places::name_if_unchanged(known.tree(), &restored, problem))
     })?;
-    Ok(EditedDocument { document, scope: EditScope::Keys(effects), file: FILE.to_owned() })
+    Ok(EditedDocument {
+        document,
+        scope: EditScope::Keys(effects),
+        omissions: Omissions::Deliberate,
+        file: FILE.to_owned(),
+    })
 }
 
 /// Performs the first step of [`apply`]. The result still has its secrets masked, and is not

@@ -1,4 +1,4 @@
-// Questions that the node asks before it accepts a request: the password again, or consent to a loss.
+// Questions that the node asks before it accepts a request: the password again, or consent to a further effect.
 // Their dialog lies above the form that has sent the request, so that form keeps its values.
 
 import { explain, form, sentences } from './dialog.js';
@@ -41,12 +41,22 @@ export function withPassword(refusal, send) {
   });
 }
 
-/** Resolves if the operator agrees to lose maintenance windows. `losses` are the node's sentences about them. */
-export function agreeToLose(losses) {
+/** For each kind of effect that needs consent: the question, the button that agrees, and what a refusal means. */
+const QUESTIONS = {
+  lost_windows: ['Remove planned maintenance?', 'Remove and save', 'nothing was changed, so the planned maintenance stays'],
+  moved_histories: ['Show the history on another page?', 'Move and save', 'nothing was changed. For another customer, add a new check'],
+};
+
+/** The kind of effect to which `error` asks consent, if any. */
+export const neededConsent = error => Object.keys(QUESTIONS).find(kind => error.body?.[kind]);
+
+/** Resolves if the operator agrees to `effects`, which are the node's sentences of that `kind`. */
+export function agreeTo(kind, effects) {
+  const [question, label, reason] = QUESTIONS[kind];
   return new Promise((resolve, reject) => {
-    const dialog = openPrompt('Remove planned maintenance?', [h('p', 'This edit has a further effect:'), sentences(losses)],
-      { 'Remove and save': () => dialog.close('agreed') },
-      () => dialog.returnValue ? resolve() : reject(new Refusal(409, { reason: 'nothing was changed, so the planned maintenance stays' })));
+    const dialog = openPrompt(question, [h('p', 'This edit has a further effect:'), sentences(effects)],
+      { [label]: () => dialog.close('agreed') },
+      () => dialog.returnValue ? resolve() : reject(new Refusal(409, { reason })));
     // The Enter that has sent the form must not also answer the question.
     dialog.querySelector('[type=button]').focus();
   });

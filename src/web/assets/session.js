@@ -1,6 +1,6 @@
 // The login on the web listener, and the requests that change something.
 
-import { agreeToLose, needsPassword, withPassword } from './prompts.js';
+import { agreeTo, neededConsent, needsPassword, withPassword } from './prompts.js';
 import { Refusal, request } from './requests.js';
 import { isReadOnly, redraw, store } from './store.js';
 
@@ -20,8 +20,8 @@ export async function post(path, body) {
     return await send(path, body);
   } catch (error) {
     if (needsPassword(error)) return withPassword(error, current => send(path, { ...body, current }));
-    const accepted = error.body?.lost_windows;
-    if (accepted) return agreeToLose(accepted).then(() => post(path, { ...body, accepted }));
+    const kind = neededConsent(error);
+    if (kind) return agreeTo(kind, error.body[kind]).then(() => post(path, { ...body, accepted: [...body.accepted ?? [], ...error.body[kind]] }));
     if (!store.session || error.status !== 401 && error.status !== 403) throw error;
     // The login may have ended, or another tab may have replaced it.
     const before = store.session;

@@ -117,7 +117,73 @@ fn a_whole_text_cannot_move_the_checks_of_a_page_to_the_main_page() {
     assert_eq!(published.publications, ["the main public page begins to show erp"]);
     let moved = review_of(check, &with_page).accepted().unwrap();
     assert_eq!(moved.publications, ["the public page `acme` begins to show erp"]);
-    assert!(review_of(check, &check.replace("erp", "billing")).publications.is_empty());
+    let renamed = review_of(check, &check.replace("erp", "billing")).publications;
+    assert_eq!(renamed, ["the URLs of the badges of billing change with the name"]);
+}
+
+/// Returns the check `erp` with `keys`, beside the pages of the groups Acme and Bolt.
+fn beside_pages(keys: &str) -> String {
+    let pages = "pages: [{name: acme, group: Acme}, {name: bolt, group: Bolt}]";
+    format!("checks: [{{name: erp, ping: a, {keys}}}]\n{pages}")
+}
+
+#[test]
+fn a_check_reaches_a_further_page_only_if_the_edit_says_so() {
+    for (old, new, is_accepted) in [
+        ("group: Acme, public: true", "group: Acne, public: true", false),
+        ("group: Acme, public: true", "public: true", false),
+        ("group: Acme, public: true", "group: Other", true),
+        ("group: Acme", "group: Other, public: true", true),
+        ("group: Acme, public: false", "group: Other, public: true", true),
+        ("group: Acme, public: false", "group: Acme", false),
+        ("group: Other, public: false", "group: Acme", false),
+        ("group: Acme, public: false", "group: Acme, public: true", true),
+        ("group: Other, public: false", "group: Other", true),
+        ("group: Other", "group: Acme", true),
+    ] {
+        let refusals = review_of(&beside_pages(old), &beside_pages(new)).refusals;
+        assert_eq!(refusals.is_empty(), is_accepted, "{old} to {new}: {refusals:?}");
+    }
+}
+
+#[test]
+fn a_hidden_check_is_published_by_removing_its_key_but_not_by_replacing_its_entry() {
+    let old = stored(&committed(&beside_pages("group: Acme, public: false")));
+    let word = |key: &str, value: &str| (key.to_owned(), YamlValue::Word(value.into()));
+    let entry = vec![word("name", "erp"), word("ping", "b"), word("group", "Acme")];
+
+    let replaced = YamlEdit::PutEntry("checks", YamlValue::Table(entry));
+    let edited = EditedDocument::of_keys(&old, &[replaced]).unwrap();
+    assert_eq!(review(&old, &edited, NOW_MS).refusals.len(), 1);
+
+    let removed = YamlEdit::at(&["checks", "erp", "public"], None);
+    let edited = EditedDocument::of_keys(&old, &[removed]).unwrap();
+    let proposed = EditedDocument::of_proposal(&old, edited.document.text()).unwrap();
+    assert!([edited, proposed].iter().all(|it| review(&old, it, NOW_MS).refusals.is_empty()));
+}
+
+#[test]
+fn a_new_public_check_is_refused_if_its_group_resembles_one_with_a_page() {
+    let old = stored(&committed(&beside_pages("group: Acme")));
+    for (group, refusals) in [("Acne", 1), ("Shop", 0), ("Acme", 0)] {
+        let check = json!({"name": "db", "ping": "b", "group": group, "public": true});
+        let added =
+            changes::apply(&form_changes(json!([{"path": ["checks"], "add": check}])), &old);
+        assert_eq!(review(&old, &added.unwrap(), NOW_MS).refusals.len(), refusals, "{group}");
+    }
+}
+
+#[test]
+fn a_move_to_another_page_names_the_history_that_goes_along() {
+    let old = beside_pages("group: Acme");
+    let moved = review_of(&old, &beside_pages("group: Bolt")).accepted().unwrap();
+    let told = "the public page `bolt` gets the uptime and the past incidents of erp from the \
+                public page `acme`";
+    assert_eq!(moved.moved_histories, [told]);
+
+    for new in [old.replace("Acme", "Acme Ltd"), old.replace("acme", "acme-2")] {
+        assert!(review_of(&old, &new).accepted().unwrap().moved_histories.is_empty());
+    }
 }
 
 #[test]
