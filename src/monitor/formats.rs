@@ -427,7 +427,8 @@ pub struct PublicStatusReport {
     pub time: String,
     /// The title of the page.
     pub title: String,
-    /// The most serious state of any check.
+    /// The most serious state of any check. A check that was paused during an incident counts as
+    /// `unknown`.
     pub state: Word<PublicState>,
     /// The overall state as a sentence.
     pub headline: String,
@@ -484,6 +485,10 @@ pub struct PublicIncidentReport {
     pub ended: Option<String>,
     /// `down` for an outage, `degraded` for a warning.
     pub state: Word<PublicState>,
+    /// Whether the incident ended without a recovery, because the check was paused.
+    pub withdrawn: bool,
+    /// Whether the check has recovered and failed again between `since` and `ended`.
+    pub flapping: bool,
 }
 
 vocabulary! {

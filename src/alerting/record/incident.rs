@@ -91,6 +91,9 @@ pub struct Incident {
     /// (M5).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<WallTime>,
+    /// When a flapping check last failed again after it had `recovered`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relapsed: Option<WallTime>,
     /// The causes seen so far, for the kinds of incident that can have several (M32). Releases up
     /// to 0.11 discard this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -151,6 +154,7 @@ impl Incident {
             is_only_monitoring: false,
             overran: None,
             recovered: None,
+            relapsed: None,
             causes: Vec::new(),
             spread: None,
         }
@@ -261,6 +265,7 @@ impl Incident {
             .chain(&mut self.overran)
             .chain(&mut self.spread)
             .chain(&mut self.recovered)
+            .chain(&mut self.relapsed)
             .chain(self.recipients.iter_mut().flat_map(Recipient::times_mut))
     }
 }

@@ -139,9 +139,9 @@ pub struct MonitorView {
     /// shown as unknown.
     pub master: Option<Name>,
     /// The term of the master that has committed `record`.
-    pub(super) term: Term,
+    pub term: Term,
     /// When the master last confirmed that `record` is current.
-    pub(super) confirmed: LocalTime,
+    pub confirmed: LocalTime,
     pub now: Now,
 }
 

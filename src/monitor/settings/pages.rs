@@ -120,7 +120,10 @@ pub(super) fn read(table: &Table<'_>) -> Result<Vec<GroupPage>, ConfigError> {
             return Err(table.problem_with("name", message).hint("choose another name"));
         }
 
-        let head = table.tolerate(PublicPage::read(&table))?;
+        let mut head = table.tolerate(PublicPage::read(&table))?;
+        let names: Vec<&str> = group.iter().map(|name| &**name).collect();
+        head.title
+            .get_or_insert_with(|| format!("Status of {}", abridged(&names, names.len())).into());
         pages.push(GroupPage { name, groups: group, head });
     }
     Ok(pages)

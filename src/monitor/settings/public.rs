@@ -26,7 +26,7 @@ keys! {
     pub struct PublicPage {
         /// The title of the page.
         #[label = "Title"]
-        title: Option<Name> = NAME.without("the word Status"),
+        pub(super) title: Option<Name> = NAME.without("the word Status, or the groups of the page"),
         /// A paragraph below the title. It keeps its line breaks, and has no markup.
         #[label = "Text"]
         pub text: String = text("text of at most 2000 bytes", paragraph).since(Release::V0_9).or_empty(),

@@ -1,8 +1,9 @@
 //! Feeds of the public incidents and notes, in Atom (RFC 4287) and JSON Feed 1.1 (jsonfeed.org).
 //!
 //! The end of an incident gets a separate entry, because feed readers do not notify users of a
-//! changed entry. Entry ids are the same on all nodes. Links are relative, because a reverse proxy
-//! may serve the page at any host and path.
+//! changed entry. For the same reason, each further failure of a flapping check and its end get
+//! entries with new ids, which replace those of the previous failure. Entry ids are the same on all
+//! nodes. Links are relative, because a reverse proxy may serve the page at any host and path.
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use quorate_wire::words::Vocabulary;
 use serde::Serialize;
 
 use crate::public::files::{escaped, escaped_lines};
+use crate::public::incidents::PublicIncident;
 use crate::public::status::PublicStatus;
 
 struct Entry {
@@ -90,36 +92,59 @@ pub(super) fn json(status: &PublicStatus) -> HttpResponse {
 
 /// Returns the feed entries for the page's incidents and notes, newest first.
 fn entries(status: &PublicStatus) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = Vec::new();
-    // `add` keeps `entries` sorted newest first. A new entry goes before any existing entries with
-    // the same time.
-    let mut add = |kind: &str, number: u64, at, title, text| {
-        let entry = Entry { id: format!("urn:quorate:{kind}:{number}"), at, title, text };
-        entries.insert(entries.partition_point(|other| other.at > at), entry);
-    };
-
-    for incident in &status.incidents {
-        let check = &incident.check;
-        let since = incident.since;
-        let (began, recovery) = match incident.state == PublicState::Degraded {
-            true => ("became degraded", "is no longer degraded"),
-            false => ("went down", "has recovered"),
-        };
-        let text = format!("{check} {began} at {}.", time(since));
-        add("down", incident.number, since, format!("{check} is {}", incident.state.word()), text);
-
-        if let Some(ended) = incident.ended {
-            let lasted = Duration::from_secs(ended.since(since).as_secs());
-            let text = format!("The incident lasted {}.", humantime::format_duration(lasted));
-            let end = if incident.is_withdrawn { "is no longer monitored" } else { recovery };
-            add("up", incident.number, ended, format!("{check} {end}"), text);
-        }
-    }
-
+    let mut entries: Vec<_> = status.incidents.iter().flat_map(entries_of).collect();
     for note in &status.notes {
         let title = note.check.as_ref().map_or("Notice".into(), |it| format!("Update on {it}"));
-        add("note", note.number, note.at, title, note.text.to_string());
+        let id = format!("urn:quorate:note:{}", note.number);
+        entries.push(Entry { id, at: note.at, title, text: note.text.to_string() });
     }
 
+    // Among entries with the same time, the one that was added last comes first.
+    entries.sort_by_key(|entry| entry.at);
+    entries.reverse();
+    entries
+}
+
+/// Returns the entries for the start of `incident`, for its last relapse, and for its end.
+fn entries_of(incident: &PublicIncident) -> Vec<Entry> {
+    let PublicIncident { number, check, since, ended, relapsed, state, .. } = incident;
+    let (began, recovery) = if *state == PublicState::Degraded {
+        ("became degraded", "is no longer degraded")
+    } else {
+        ("went down", "has recovered")
+    };
+    let failure = |id: &str, at: WallTime, again: &str| Entry {
+        id: format!("urn:quorate:down:{id}"),
+        at,
+        title: format!("{check} is {}{again}", state.word()),
+        text: format!("{check} {began}{again} at {}.", time(at)),
+    };
+
+    let mut id = number.to_string();
+    let mut entries = vec![failure(&id, *since, "")];
+    if let Some(relapsed) = *relapsed {
+        // The last failure has lasted, and has become an incident of its own (M5). So the recovery
+        // before it must not be announced as news.
+        if ended.is_some_and(|ended| ended < relapsed) {
+            return entries;
+        }
+        id = format!("{number}-{}", relapsed.0);
+        entries.push(failure(&id, relapsed, " again"));
+    }
+
+    if let Some(ended) = *ended {
+        // The page has both times in whole seconds, and must show the same duration.
+        let lasted = Duration::from_secs((ended.0 / 1000).saturating_sub(since.0 / 1000).max(1));
+        let lasted = humantime::format_duration(lasted);
+        let (end, text) = if incident.is_withdrawn {
+            ("is no longer monitored", format!("The incident had lasted {lasted} by then."))
+        } else if relapsed.is_some() {
+            (recovery, format!("It failed several times within {lasted}."))
+        } else {
+            (recovery, format!("The incident lasted {lasted}."))
+        };
+        let title = format!("{check} {end}");
+        entries.push(Entry { id: format!("urn:quorate:up:{id}"), at: ended, title, text });
+    }
     entries
 }

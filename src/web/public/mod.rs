@@ -5,6 +5,7 @@
 //! renewal, one request is passed to a thread, which renders a new snapshot.
 
 mod status;
+mod incidents;
 mod files;
 mod feeds;
 mod badges;
@@ -14,8 +15,9 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_monitor::daemon::Monitor;
 use quorate_monitor::daemon::http::unavailable;
+use quorate_monitor::daemon::{Monitor, MonitorView};
+use quorate_monitor::history::UptimeHistory;
 use quorate_node::extension::{HttpClient, HttpRoutes};
 use quorate_node::http::cache::ResponseCache;
 use quorate_settings::percent_encoding::percent_decoded;
@@ -78,13 +80,22 @@ struct Latest {
 
 /// The rendered pages, by name. The main page has the empty name, and is absent if it has no
 /// checks.
-type Snapshot = BTreeMap<String, RenderedPage>;
+pub(crate) type Snapshot = BTreeMap<String, RenderedPage>;
 
 #[derive(Debug)]
-struct RenderedPage {
+pub(crate) struct RenderedPage {
     status: PublicStatus,
     /// The pre-rendered responses, each with its path relative to the page.
     files: [(&'static str, HttpResponse); 4],
+}
+
+impl RenderedPage {
+    /// Returns the file or badge at `path`, which is relative to the page.
+    pub(crate) fn find(&self, path: &str) -> Option<HttpResponse> {
+        let rendered = self.files.iter().find(|(file_path, _)| *file_path == path);
+        let file = rendered.map(|(_, response)| response.clone());
+        file.or_else(|| files::public_asset(path)).or_else(|| badges::find(&self.status, path))
+    }
 }
 
 /// Serves the public pages on both the web listener and the read-only port, and the status page on
@@ -144,7 +155,8 @@ impl PublicSite {
         self.renewal.read(0, &|| {
             let renew_at = Deadline::after(RENEW_AFTER);
             let served_until = Deadline::after(SERVED_FOR);
-            let snapshot = Arc::new(snapshot(&self.monitor));
+            let rendered = self.monitor.view().map(|view| snapshot(&view, self.monitor.history()));
+            let snapshot = Arc::new(rendered.unwrap_or_default());
             *self.latest() = Latest { snapshot, renew_at, served_until };
             String::new()
         });
@@ -180,10 +192,7 @@ impl PublicSite {
         // A request with an empty path and the query `?base` asks for the script that sets the
         // page's base URL. That script is stored under the name `PUBLIC_BASE`.
         let path = if path.is_empty() && query == "base" { files::PUBLIC_BASE } else { path };
-        let rendered = page.files.iter().find(|(file_path, _)| *file_path == path);
-        let file = rendered.map(|(_, response)| response.clone());
-        let file = file.or_else(|| files::public_asset(path));
-        Some(match file.or_else(|| badges::find(&page.status, path)) {
+        Some(match page.find(path) {
             Some(found) => HttpResponse { is_public: true, ..found },
             None => HttpResponse::line(404, "not found"),
         })
@@ -195,8 +204,7 @@ impl PublicSite {
 }
 
 /// Renders all public pages from the monitor's current state.
-fn snapshot(monitor: &Monitor) -> Snapshot {
-    let Some(view) = monitor.view() else { return Snapshot::new() };
+pub(crate) fn snapshot(view: &MonitorView, history: &UptimeHistory) -> Snapshot {
     let settings = &view.settings;
 
     // Each page is given by its name, its settings and its checks.
@@ -214,7 +222,7 @@ fn snapshot(monitor: &Monitor) -> Snapshot {
     if pages.is_empty() {
         return snapshot;
     }
-    let mut facts = PublicFacts::new(&view, monitor.history());
+    let mut facts = PublicFacts::new(view, history);
 
     for (name, head, checks) in pages {
         let mut status = PublicStatus::of(&mut facts, name, head, &checks);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_alerting::config::CheckPolicy;
-use quorate_alerting::record::{CheckState, Incident, Note, Subject};
+use quorate_alerting::record::{CheckState, Note, Subject};
 use quorate_monitor::daemon::http::uptime::{downtimes, total};
 use quorate_monitor::daemon::{MonitorView, report};
 use quorate_monitor::formats::{
@@ -21,17 +21,13 @@ use quorate_wire::control::SCHEMA;
 use quorate_wire::json;
 use quorate_wire::words::Vocabulary;
 
+use crate::public::incidents::{self, PublicIncident};
+
 /// The number of days of history that a page covers.
 const DAYS: u64 = 365;
 /// The number of days that the fields `down_ms` and `uptime_ppm` of `status.json` cover.
 const RECENT_DAYS: usize = 90;
 const DAY: Duration = Duration::from_secs(86_400);
-/// The maximum number of incidents on a page. Open incidents take precedence, followed by the most
-/// recent ended ones.
-const INCIDENTS_MAX: usize = 50;
-/// The maximum number of ended warnings among a page's incidents, so that warnings do not displace
-/// outages.
-const WARNINGS_MAX: usize = 10;
 /// How many days in advance a maintenance window is announced.
 const ANNOUNCED_DAYS: u32 = 7;
 
@@ -51,24 +47,14 @@ pub(super) struct PublicStatus {
 pub(super) struct PublicCheck {
     pub(super) name: Name,
     pub(super) state: PublicState,
+    /// Whether the check was paused during an outage or a warning, whose end is therefore unknown.
+    is_unresolved: bool,
     /// The uptime over the last 30 days, in parts per million.
     pub(super) uptime_ppm: Option<u64>,
     /// The mean latency over today and yesterday, in microseconds.
     pub(super) latency_us: Option<u64>,
     /// The check's entry in `status.json`. It is `None` after `take_json`.
     report: Option<Box<PublicCheckReport>>,
-}
-
-#[derive(Debug)]
-pub(super) struct PublicIncident {
-    pub(super) number: u64,
-    pub(super) check: Name,
-    pub(super) since: WallTime,
-    pub(super) ended: Option<WallTime>,
-    /// Whether the incident ended without a recovery, because the check was removed or paused.
-    pub(super) is_withdrawn: bool,
-    /// `Down` for an outage, or `Degraded` for a warning.
-    pub(super) state: PublicState,
 }
 
 /// The input from which all public pages are built. It caches the result for each check, so that a
@@ -80,8 +66,8 @@ pub(super) struct PublicFacts<'a> {
     planned: BTreeSet<Name>,
     /// The start of the period that the pages cover.
     from: WallTime,
-    /// The incidents that overlap the period that the pages cover, oldest first.
-    incidents: Vec<Incident>,
+    /// The incidents that overlap the period that the pages cover, in the order of a page.
+    incidents: Vec<PublicIncident>,
     /// The checks that have been evaluated so far.
     checks: BTreeMap<Name, PublicCheck>,
 }
@@ -93,6 +79,7 @@ impl<'a> PublicFacts<'a> {
         let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
         let mut incidents = view.all_incidents(history);
         incidents.retain(|incident| incident.ended.unwrap_or(now) >= from);
+        let incidents = incidents::of_visitors(&incidents);
         Self { view, history, planned, from, incidents, checks: BTreeMap::new() }
     }
 
@@ -100,9 +87,31 @@ impl<'a> PublicFacts<'a> {
     fn evaluate_once(&mut self, check: &Check) -> Option<PublicCheck> {
         let policy = self.view.settings.config.checks.get(&check.name)?;
         let is_planned = self.planned.contains(&check.name);
-        let assess = || PublicCheck::of(check, policy, is_planned, self.view, self.history);
+        let assess = || PublicCheck {
+            is_unresolved: policy.is_paused
+                && was_failing(check, policy, self.view, &self.incidents),
+            ..PublicCheck::of(check, policy, is_planned, self.view, self.history)
+        };
         Some(self.checks.entry(check.name.clone()).or_insert_with(assess).clone())
     }
+}
+
+/// Returns whether the pause of `check` has ended one of `incidents`.
+fn was_failing(
+    check: &Check,
+    policy: &CheckPolicy,
+    view: &MonitorView,
+    incidents: &[PublicIncident],
+) -> bool {
+    let states = Subject::all_of(&check.name, policy).filter_map(|it| view.record.states.get(&it));
+    let paused_at = states.filter(|it| it.state == CheckState::Paused).map(|it| it.since).min();
+
+    // An incident is still open until the master has recorded the pause.
+    let is_ended_by_pause = |incident: &PublicIncident| match incident.ended {
+        Some(ended) => incident.is_withdrawn && paused_at.is_some_and(|at| at <= ended),
+        None => true,
+    };
+    incidents.iter().filter(|it| it.check == check.name).any(is_ended_by_pause)
 }
 
 impl PublicStatus {
@@ -124,7 +133,7 @@ impl PublicStatus {
             name: name.to_owned(),
             title: head.title().to_owned(),
             now: view.now.wall,
-            incidents: shown_incidents(&facts.incidents, &names),
+            incidents: incidents::on_page(&facts.incidents, &names),
             notes: notes.cloned().collect(),
             checks,
         }
@@ -132,14 +141,18 @@ impl PublicStatus {
 
     /// Returns the most serious state among the page's checks.
     pub(super) fn state(&self) -> PublicState {
-        self.checks.iter().map(|check| check.state).max().unwrap_or(PublicState::Unknown)
+        self.checks.iter().map(PublicCheck::state_for_page).max().unwrap_or(PublicState::Unknown)
     }
 
     /// Returns a one-line summary, which names the checks that are in the most serious state.
     pub(super) fn headline(&self) -> String {
         let state = self.state();
-        let names: Vec<&str> =
-            self.checks.iter().filter(|it| it.state == state).map(|it| &*it.name).collect();
+        let names: Vec<&str> = self
+            .checks
+            .iter()
+            .filter(|it| it.state_for_page() == state)
+            .map(|it| &*it.name)
+            .collect();
 
         let (subject, verb) = match names[..] {
             [] => return "No services are listed yet".to_owned(),
@@ -168,6 +181,8 @@ impl PublicStatus {
             since: report::time(incident.since),
             ended: incident.ended.map(report::time),
             state: incident.state.into(),
+            withdrawn: incident.is_withdrawn,
+            flapping: incident.relapsed.is_some(),
         };
         let note = |note: &Note| {
             let of_check =
@@ -189,61 +204,12 @@ impl PublicStatus {
     }
 }
 
-/// Returns the incidents to show on the page of `checks`: first open outages, then open warnings,
-/// then ended incidents. Each group is sorted newest first.
-fn shown_incidents(all: &[Incident], checks: &BTreeSet<Name>) -> Vec<PublicIncident> {
-    let open_outages = all.iter().rev().filter(|it| !is_over(it) && !it.is_warning);
-    let open_warnings = all.iter().rev().filter(|it| !is_over(it) && it.is_warning);
-    let ended = all.iter().rev().filter(|it| is_over(it));
-
-    let mut shown = Vec::new();
-    let mut ended_warnings = 0;
-    for incident in open_outages.chain(open_warnings).chain(ended) {
-        let Some(public) = PublicIncident::of(incident, checks) else { continue };
-        if incident.is_warning && public.ended.is_some() {
-            ended_warnings += 1;
-            if ended_warnings > WARNINGS_MAX {
-                continue;
-            }
-        }
-
-        shown.push(public);
-        if shown.len() == INCIDENTS_MAX {
-            break;
-        }
-    }
-
-    shown
-}
-
-/// Returns whether visitors see `incident` as ended. The incident of a flapping check stays open
-/// internally between failures, but visitors see it as ended whenever the check has recovered.
-fn is_over(incident: &Incident) -> bool {
-    incident.recovered.is_some() || incident.ended.is_some()
-}
-
-impl PublicIncident {
-    /// Converts `incident` to its public form. Returns `None` unless it is an unplanned problem of
-    /// one of `checks`. A partial warning is left out, because the fault may lie with a node (M34).
-    fn of(incident: &Incident, checks: &BTreeSet<Name>) -> Option<Self> {
-        let Subject::Check(check, _) = &incident.subject else { return None };
-        if !checks.contains(check) || incident.is_partial {
-            return None;
-        }
-
-        let (since, ended) = incident.unplanned_span()?;
-        Some(Self {
-            number: incident.number,
-            check: check.clone(),
-            since,
-            ended,
-            is_withdrawn: incident.is_withdrawn && incident.recovered.is_none(),
-            state: if incident.is_warning { PublicState::Degraded } else { PublicState::Down },
-        })
-    }
-}
-
 impl PublicCheck {
+    /// Returns the state with which the check counts in the state of its page.
+    fn state_for_page(&self) -> PublicState {
+        if self.is_unresolved { PublicState::Unknown } else { self.state }
+    }
+
     /// Computes the public state and uptime of `check`. A check with `on: each` runs separately on
     /// every node, but is shown as one entry. That entry combines the nodes by taking the worst
     /// state, and the worst uptime of each day.
@@ -284,7 +250,7 @@ impl PublicCheck {
 
         let uptime_ppm = total(last_days(&days, 30)).up_ppm();
         let latency_us = total(last_days(&days, 2)).latency_us;
-        Self { name, state, uptime_ppm, latency_us, report }
+        Self { name, state, is_unresolved: false, uptime_ppm, latency_us, report }
     }
 }
 

@@ -211,6 +211,9 @@ pub(super) fn continue_incident(
 
     // A flapping incident has a time of recovery only while its subject is not failing.
     let last_change = state.problem_changes(is_warning).last().copied().unwrap_or(now);
+    if has_problem && incident.recovered.is_some() {
+        incident.relapsed = Some(last_change);
+    }
     incident.recovered =
         if incident.is_flapping && !has_problem { Some(last_change) } else { None };
 

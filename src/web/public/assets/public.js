@@ -42,10 +42,12 @@ function group([name, checks], _, groups) {
 }
 
 function incidentEntry(incident) {
-  const { check, since, ended, state = 'down' } = incident, notes = notesOf(incident, status.notes);
+  const { check, since, ended, state, withdrawn, flapping } = incident, notes = notesOf(incident, status.notes);
+  const outcome = !ended ? pill(state, WORDS[state]) : withdrawn ? pill('paused', 'No longer monitored') : pill('up', 'Resolved');
+  const extent = flapping ? 'several times within' : withdrawn ? 'for at least' : 'for';
   return h('li',
-    h('div.ends', h('h3', check), ended ? pill('up', 'Resolved') : pill(state, WORDS[state])),
-    h('small', `${moment(since)} · ${WORDS[state].toLowerCase()} for ${rough(Date.parse(ended ?? status.time) - Date.parse(since))}`),
+    h('div.ends', h('h3', check), outcome),
+    h('small', `${moment(since)} · ${WORDS[state].toLowerCase()} ${extent} ${rough(Date.parse(ended ?? status.time) - Date.parse(since))}`),
     notes.length > 0 && timeline(notes.map(noteStep)));
 }
 
