@@ -157,13 +157,17 @@ impl WebRouter {
     }
 
     /// Handles `GET /api/session`: renews the session, and signs the session and device cookies
-    /// again with the current password hash.
+    /// again with the current password hash. With `?renew=false`, it only describes the session.
     pub(super) fn renew(
         &self,
         call: &ApiCall<'_>,
         mut user: WebUser,
         document: &Document,
     ) -> ApiResult {
+        if call.request.query == "renew=false" {
+            return Ok(self.describe_session(&user, document));
+        }
+
         if let Some(session) = &mut user.session {
             session.renewed_ms = self.now_ms();
         }
@@ -194,7 +198,7 @@ impl WebRouter {
         };
 
         self.upgrade_hash(&operator, &call.body.password);
-        self.begin(call, operator, &document)
+        self.begin(call, operator, chosen_kind(call), &document)
     }
 
     /// Handles `POST /api/setup`: sets a password through a one-time link.
@@ -211,7 +215,7 @@ impl WebRouter {
             operator.filter(|it| it.accepts_link(token, &now)).ok_or_else(|| self.refuse_link(call))
         };
 
-        self.set_password(call, &owner)
+        self.set_password(call, chosen_kind(call), &owner)
     }
 
     /// Logs that a one-time link was not accepted, and returns the error for the client.
@@ -229,10 +233,12 @@ impl WebRouter {
         ApiError::new(401, reason)
     }
 
-    /// Handles `POST /api/password`: checks the current password, and sets a new one.
+    /// Handles `POST /api/password`: checks the current password, and sets a new one. The new
+    /// session is remembered if the old one was.
     pub(super) fn change_password(&self, call: &ApiCall<'_>, user: &WebUser) -> ApiResult {
         self.check_current(call, user)?;
-        self.set_password(call, &|document| Ok(self.user_of(call, document)?.operator))
+        let kind = user.own_session()?.kind;
+        self.set_password(call, kind, &|document| Ok(self.user_of(call, document)?.operator))
     }
 
     /// Requires the operator to enter the password again before the sensitive `action`. This is
@@ -329,6 +335,7 @@ impl WebRouter {
     fn set_password(
         &self,
         call: &ApiCall<'_>,
+        kind: CookieKind,
         owner: &dyn Fn(&Document) -> Result<Operator, ApiError>,
     ) -> ApiResult {
         let document = self.pages.driver.committed();
@@ -356,16 +363,21 @@ impl WebRouter {
 
         let operator = changed.expect("an edit was committed");
         log::info!("web: operator {} has set a password from {}", operator.name, call.client);
-        self.begin(call, operator, &self.pages.driver.committed())
+        self.begin(call, operator, kind, &self.pages.driver.committed())
     }
 
     /// Starts a session for `operator`. The session always gets a new random id.
-    fn begin(&self, call: &ApiCall<'_>, operator: Operator, document: &Document) -> ApiResult {
+    fn begin(
+        &self,
+        call: &ApiCall<'_>,
+        operator: Operator,
+        kind: CookieKind,
+        document: &Document,
+    ) -> ApiResult {
         log::info!("web: operator {} signs in from {}", operator.name, call.client);
 
         let id = random_id()?;
         let now_ms = self.now_ms();
-        let kind = if call.body.remember { CookieKind::Remembered } else { CookieKind::Brief };
         let name = operator.name.to_string();
         let session = WebSession { operator: name, id, began_ms: now_ms, renewed_ms: now_ms, kind };
         let device = WebSession { id: random_id()?, kind: CookieKind::Device, ..session.clone() };
@@ -373,26 +385,32 @@ impl WebRouter {
         self.session_answer(&WebUser { operator, session: Some(session) }, Some(&device), document)
     }
 
-    /// Builds the response that describes the user's session, and sets the session and device
-    /// cookies.
-    fn session_answer(
-        &self,
-        user: &WebUser,
-        device: Option<&WebSession>,
-        Document { config, .. }: &Document,
-    ) -> ApiResult {
+    /// Builds the response that describes the user's session.
+    fn describe_session(&self, user: &WebUser, document: &Document) -> HttpResponse {
         let WebUser { operator, session } = user;
-        let driver = &self.pages.driver;
         let report = json!({
             "operator": operator.name.as_str(),
             "permission": operator.permission.word(),
             "csrf": user.csrf_token(),
-            "node": driver.name().as_str(),
-            "cluster": &*config.name,
+            "node": self.pages.driver.name().as_str(),
+            "cluster": &*document.config.name,
             "proxy": session.is_none(),
             "self_signed": self.plan.listener.certificate.is_none() && self.plan.listener.proxy.is_empty(),
         });
-        let mut answer = HttpResponse::json(200, report.to_string());
+        HttpResponse::json(200, report.to_string())
+    }
+
+    /// Like `describe_session`, and sets the session and device cookies.
+    fn session_answer(
+        &self,
+        user: &WebUser,
+        device: Option<&WebSession>,
+        document: &Document,
+    ) -> ApiResult {
+        let WebUser { operator, session } = user;
+        let config = &document.config;
+        let driver = &self.pages.driver;
+        let mut answer = self.describe_session(user, document);
 
         let keys =
             driver.network().ok_or(ApiError::new(503, "this node is starting"))?.present_keys();
@@ -443,6 +461,11 @@ impl SignIn {
         lock(&self.unrecorded).retain(|other| other != session);
         Ok(())
     }
+}
+
+/// Returns the kind of session that the user has chosen in the form.
+fn chosen_kind(call: &ApiCall<'_>) -> CookieKind {
+    if call.body.remember { CookieKind::Remembered } else { CookieKind::Brief }
 }
 
 fn random_id() -> Result<u128, ApiError> {

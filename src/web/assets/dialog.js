@@ -4,7 +4,7 @@ import { byId, h, show } from './dom.js';
 import { sentence } from './format.js';
 import { button } from './parts.js';
 import { Refusal } from './requests.js';
-import { refresh } from './store.js';
+import { refresh, store } from './store.js';
 
 const TOAST_MS = 6000;
 
@@ -13,8 +13,10 @@ let toastTimer;
 /** Text in which backticks enclose keys, values and commands. */
 export const withCode = text => text.split('`').map((part, index) => index % 2 ? h('code', part) : part);
 
-/** A clause of the node as a sentence. A file name keeps its case. */
-export const asSentence = part => (/^[\w-]+\./.test(part) ? part : sentence(part)).replace(/\.?$/, '.');
+const isNode = word => store.status?.ranking.nodes.some(node => node.id === word);
+
+/** A clause of the node as a sentence. The name of a file or of a node keeps its case. */
+export const asSentence = part => (/^[\w-]+\./.test(part) || isNode(part.split(/[ :,]/)[0]) ? part : sentence(part)).replace(/\.?$/, '.');
 
 /** A list of clauses of the node, or nothing if there are none. */
 export const sentences = clauses => clauses.length > 0 && h('ul.effects', clauses.map(clause => h('li', withCode(asSentence(clause)))));
@@ -87,6 +89,9 @@ export function form(content, buttons, { place, more } = {}) {
 }
 
 const close = () => byId('dialog').close();
+
+// A closed dialog keeps no password or token. The event comes late, so another form may be open by then.
+byId('dialog').addEventListener('close', ({ target }) => target.open || target.replaceChildren());
 
 /** Shows `form` in the dialog. A button that returns a text has done the job, and closes it. */
 export function openDialog(title, content, buttons = {}, place) {

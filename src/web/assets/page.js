@@ -3,12 +3,13 @@
 import { checkView } from './check.js';
 import { checksView } from './checks.js';
 import { clusterView } from './cluster.js';
-import { byId, h, show } from './dom.js';
+import { byId, closeDialogs, h, show } from './dom.js';
 import { instant, span } from './format.js';
 import { headline } from './headline.js';
 import { incidentsView, openIncidents } from './incidents.js';
 import { announce, markStale } from './parts.js';
 import { Refusal, repeat, request } from './requests.js';
+import { reloadSession } from './session.js';
 import { loadSettings, settingsView } from './settings.js';
 import { accountControls, setupView, signInView } from './sign_in.js';
 import { OUTDATED, firstView, isReadOnly, loadReports, navigate, route, store } from './store.js';
@@ -23,14 +24,9 @@ function tabs() {
 
 const needsLogin = () => !isReadOnly && (store.session === null || route().view === 'setup');
 
-/** Whether a form was open when the login ended. It comes back with the next one. */
-let hasSuspendedDialog = false;
-
 function drawEntrance() {
   const [key, view] = route().view === 'setup' ? [location.hash, setupView] : ['sign-in', signInView];
   if (byId('view').firstChild?.key === key) return;
-  hasSuspendedDialog ||= byId('dialog').open;
-  byId('dialog').close();
   markStale();
   announce('unknown');
   for (const id of ['tabs', 'account', 'also', 'release', 'toast']) show(byId(id));
@@ -55,8 +51,6 @@ function furtherLines(lines) {
 
 function draw() {
   if (needsLogin()) return drawEntrance();
-  if (hasSuspendedDialog) byId('dialog').showModal();
-  hasSuspendedDialog = false;
   const { status, failure } = store;
   markStale(failure && failureText(store));
   if (!status) return;
@@ -87,8 +81,8 @@ store.refresh = repeat(async () => {
     store.failure = await loadReports().then(() => !isReadOnly && route().view === 'settings' && loadSettings()).catch(error => error);
     if (!isReadOnly && store.failure?.status === 401) {
       // A new password may have replaced the cookie of that request meanwhile.
-      store.session = await request('/api/session').catch(() => null);
-      store.failure = store.session && OUTDATED;
+      await reloadSession();
+      store.failure = store.session === null ? null : OUTDATED;
       if (!store.session) store.status = null;
     }
   }
@@ -107,6 +101,7 @@ function followLink(event) {
 addEventListener('click', followLink);
 addEventListener('redraw', draw);
 addEventListener('popstate', () => {
+  closeDialogs();
   draw();
   // The link that had the focus may be gone.
   if (document.activeElement === document.body) byId('view').focus({ preventScroll: true });

@@ -2,18 +2,19 @@
 
 import { agreeTo, neededConsent, needsPassword, withPassword } from './prompts.js';
 import { Refusal, request } from './requests.js';
-import { isReadOnly, redraw, store } from './store.js';
-
-const PERMISSIONS = ['read', 'operate', 'admin'];
+import { isReadOnly, permits, redraw, setSession, store } from './store.js';
 
 /** Whether the operator has that permission. This only hides buttons: the node checks each request. */
-export const may = permission => !isReadOnly && PERMISSIONS.indexOf(store.session?.permission) >= PERMISSIONS.indexOf(permission);
+export const may = permission => !isReadOnly && permits(store.session, permission);
 
 function send(path, body) {
   const headers = { 'Content-Type': 'application/json', 'X-Quorate-Csrf': store.session?.csrf ?? 'none' };
   // A probe may take two minutes.
   return request(`/api${path}`, { method: 'POST', headers, body: JSON.stringify(body), limitMs: 150e3 });
 }
+
+/** Asks for the login again after a refusal. It is over only if the node says so. */
+export const reloadSession = () => request('/api/session').then(setSession, failure => failure.status === 401 && setSession(null));
 
 export async function post(path, body) {
   try {
@@ -25,7 +26,7 @@ export async function post(path, body) {
     if (!store.session || error.status !== 401 && error.status !== 403) throw error;
     // The login may have ended, or another tab may have replaced it.
     const before = store.session;
-    store.session = await request('/api/session').catch(failure => failure.status === 401 ? null : before);
+    await reloadSession();
     redraw();
     if (store.session?.operator !== before.operator || store.session.csrf === before.csrf) throw error;
     return post(path, body);

@@ -1,11 +1,11 @@
 // Signing in, setting a password by a one-time link, and the operator's own account.
 
-import { action, explain, form, openDialog } from './dialog.js';
-import { h } from './dom.js';
+import { action, explain, form, openDialog, withCode } from './dialog.js';
+import { h, show } from './dom.js';
 import { labelled } from './inputs.js';
 import { Refusal } from './requests.js';
 import { post } from './session.js';
-import { refresh, store } from './store.js';
+import { refresh, setSession, store } from './store.js';
 
 const password = (label, autocomplete, help) => labelled(label, h('input', { type: 'password', autocomplete, required: true }), help);
 const newPassword = () => password('New password', 'new-password', 'At least 15 characters. A few unrelated words will do.');
@@ -21,7 +21,7 @@ function refuseTypo(first, again) {
 }
 
 function enter(session) {
-  store.session = session;
+  setSession(session);
   return refresh();
 }
 
@@ -42,20 +42,23 @@ export function setupView() {
     history.replaceState(null, '', '/');
     await enter(session);
   };
-  return h('section.entrance', h('h2', 'Choose your password'),
+  const view = h('section.entrance', h('h2', 'Choose your password'),
     form([nameField(token.split('~')[0], true).node, fields.password.node, fields.again.node, remember.node],
       { 'Save and sign in': save }, { place: placeAmong(fields) }));
+  // The node examines the link before it refuses the empty password. Any other failure is told when the form is sent.
+  post('/setup', { token, password: '' }).catch(error => error.status === 401 && show(view,
+    h('h2', 'This link no longer works'), h('p', withCode(explain(error))), h('p', h('a', { href: '/' }, 'Sign in'), ' if you have a password.')));
+  return view;
 }
 
 function changePassword() {
   const fields = { current: password('Current password', 'current-password'), password: newPassword(), again: password('Repeat it', 'new-password') };
-  const remember = rememberBox();
   const Save = async () => {
     refuseTypo(fields.password, fields.again);
-    store.session = await post('/password', { current: fields.current.input.value, password: fields.password.input.value, remember: remember.input.checked });
+    setSession(await post('/password', { current: fields.current.input.value, password: fields.password.input.value }));
     return 'The password is changed, and your other devices are signed out.';
   };
-  openDialog('Change your password', [Object.values(fields).map(field => field.node), remember.node], { Save }, placeAmong(fields));
+  openDialog('Change your password', Object.values(fields).map(field => field.node), { Save }, placeAmong(fields));
 }
 
 export function accountControls() {

@@ -1,6 +1,6 @@
 // What the status page knows, and the requests that keep it current. Views only read it.
 
-import { grouped } from './dom.js';
+import { closeDialogs, grouped } from './dom.js';
 import { DAY, HOUR, MINUTE } from './format.js';
 import { Refusal, request } from './requests.js';
 
@@ -10,6 +10,8 @@ export const PERIODS = {
   hour: { name: '24 hours', stepMs: HOUR, chartStep: 'minute', chartLength: 1440 },
   day: { name: '90 days', stepMs: DAY, chartStep: 'hour', chartLength: 2160 },
 };
+
+const STATUS_LIMIT_MS = 5000;
 
 /** Uses the storage of the browser. Where that is blocked or full, the page remembers nothing. */
 function withStorage(use) {
@@ -89,12 +91,38 @@ export function choosePeriod(step) {
   refresh();
 }
 
+const PERMISSIONS = ['read', 'operate', 'admin'];
+
+/** Whether `session` has at least that permission. */
+export const permits = (session, permission) => PERMISSIONS.indexOf(session?.permission) >= PERMISSIONS.indexOf(permission);
+
+/**
+ * Continues with `session`, which is null after the end of the login. All that the page holds, such
+ * as a token in a dialog, belongs to one operator and permission. So it begins anew if those end.
+ */
+export function setSession(session) {
+  const before = store.session;
+  store.session = session;
+  if (!before || session?.operator === before.operator && permits(session, before.permission)) return;
+  closeDialogs();
+  location.reload();
+}
+
+let renewedAt = -Infinity;
+
+/** Another tab may have replaced the login, or an edit may have changed its permission. Only a renewal sets the cookies. */
+async function loadSession() {
+  const isDue = performance.now() - renewedAt >= 10 * MINUTE;
+  setSession(await request(isDue ? '/api/session' : '/api/session?renew=false', { limitMs: STATUS_LIMIT_MS }));
+  if (isDue) renewedAt = performance.now();
+}
+
 const loaded = {};
 
 /** Loads a report, unless it was loaded from `path` less than `keptMs` ago. 404 makes it null. */
 async function load(name, path, keptMs = 0) {
   if (store[name] && loaded[name]?.path === path && performance.now() - loaded[name].at < keptMs) return;
-  store[name] = await request(isReadOnly ? path : `/api${path}`, { limitMs: name === 'status' ? 5000 : undefined }).catch(error => {
+  store[name] = await request(isReadOnly ? path : `/api${path}`, { limitMs: name === 'status' ? STATUS_LIMIT_MS : undefined }).catch(error => {
     if (error instanceof Refusal && error.status === 404 && /^\/(checks|incidents|uptime)/.test(path)) return null;
     throw error;
   });
@@ -124,9 +152,7 @@ async function loadCheck(name) {
 /** Loads what the open view needs. */
 export async function loadReports() {
   const { view, name } = route();
-  // That renews the login, too.
-  if (!isReadOnly) await load('session', '/session', 10 * MINUTE);
-  await load('status', '/status');
+  await Promise.all([!isReadOnly && loadSession(), load('status', '/status')]);
   store.answeredAt = Date.now();
   const monitoring = store.status.monitoring;
   if (!monitoring) store.checks = store.incidents = null;

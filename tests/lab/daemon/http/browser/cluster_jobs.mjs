@@ -142,19 +142,8 @@ await play({
     await boris.page.close();
   },
 
-  async 'a form survives the end of the login'() {
-    await page.goto(`${urls.charlie}checks/backup`);
-    await anna.begin('Post a note');
-    await anna.enter({ Text: 'typed before' });
-    await page.context().clearCookies();
-    await sees(page, 'Stay signed in');
-    await anna.signIn('anna', PASSWORD);
-    await dialog.waitFor();
-    await anna.finish('Post', 'The note is posted.');
-    assert.match(await quorate(charlie, 'incidents'), /typed before/);
-  },
-
   async 'an operator changes the password'() {
+    await page.goto(`${urls.charlie}checks/backup`);
     await anna.begin('Password');
     await anna.enter({ 'Current password': 'wrong', 'New password': `new ${PASSWORD}`, 'Repeat it': `new ${PASSWORD}` });
     await anna.press('Save');

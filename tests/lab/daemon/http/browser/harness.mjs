@@ -44,7 +44,7 @@ export async function eventually(attempt) {
 
 const browser = await chromium.launch({
   executablePath: execFileSync('sh', ['-c', 'command -v chromium']).toString().trim(),
-  args: ['--disable-gpu', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
+  args: ['--disable-gpu', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE 10.99.0.*'],
 });
 const faults = [];
 
@@ -56,7 +56,7 @@ export async function open(url, device) {
   page.on('pageerror', error => faults.push(error.stack) && page.close());
   page.on('dialog', dialog => faults.push(`a script has opened a dialog: ${dialog.message()}`));
   page.on('console', message => /Content.Security.Policy|Trusted/i.test(message.text()) && faults.push(message.text()));
-  page.on('request', request => /^(https?:\/\/127\.|data:)/.test(request.url()) || faults.push(`requested ${request.url()}`));
+  page.on('request', request => /^(https?:\/\/(127|10\.99\.0)\.|data:)/.test(request.url()) || faults.push(`requested ${request.url()}`));
   await page.goto(url);
   return page;
 }
@@ -83,6 +83,22 @@ export async function audit(page) {
     ];
   });
   assert.deepEqual(found, [], `at ${page.url()}`);
+}
+
+/**
+ * Audits the page at the width of a phone and of a desktop. If `SCREENSHOTS` names a folder, saves
+ * the page there under `name`, light and dark.
+ */
+export async function look(page, name) {
+  const folder = name && process.env.SCREENSHOTS;
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    await audit(page);
+    for (const colorScheme of folder ? ['dark', 'light'] : []) {
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: `${folder}/${name}-${width}-${colorScheme}.png` });
+    }
+  }
 }
 
 /** Presses Tab, or Shift and Tab, until `target` has the focus. */

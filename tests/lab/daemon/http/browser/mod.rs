@@ -161,3 +161,9 @@ fn an_operator_confirms_the_password_and_publishes_a_page_for_a_group() {
     await_room(weights::BROWSER);
     play_signed_in("access.mjs", &started(1, |_| String::new()), "");
 }
+
+#[test]
+fn the_dialogs_of_a_session_end_with_it() {
+    await_room(weights::BROWSER);
+    play_signed_in("sessions.mjs", &started(1, |_| String::new()), "");
+}

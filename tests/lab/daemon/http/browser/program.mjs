@@ -3,27 +3,19 @@
 
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
-import { DESKTOP, audit, eventually, nodes, parameters, play, quorate, sees } from './harness.mjs';
+import { DESKTOP, eventually, look, nodes, parameters, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb, startSite } from './operator.mjs';
 
 const [, broken] = parameters;
 const [master] = nodes, { urls, link } = await enableWeb(), site = await startSite();
 const anna = await Operator.at(link.replace(urls.a, urls.c), DESKTOP), { page } = anna;
 
-/** Audits the page at the width of a phone and of a desktop. */
-async function look() {
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    await audit(page);
-  }
-}
-
 await play({
   async 'the first page shows the program, above everything else'() {
     await anna.choosePassword();
     await sees(page, 'running on a', 'Ready to take over: b, c', 'Add a contact');
     assert.equal(await page.locator('#view h2').first().textContent(), 'Services');
-    await look();
+    await look(page);
   },
 
   async 'a follower tells a restart, a stop and a start'() {
@@ -39,10 +31,10 @@ await play({
     await sees(page, 'shop is up');
     site.failure = 'closed';
     await sees(page, 'shop is failing, not yet confirmed', /not yet confirmed: .*status 503/);
-    await look();
+    await look(page);
     site.failure = null;
     await sees(page, 'shop is up', /failed tr(y|ies) in the last hour/);
-    await look();
+    await look(page);
     await quorate(master, 'check', 'remove', 'shop');
   },
 
@@ -56,7 +48,7 @@ await play({
       assert.match(text, /read the daemon's log on/i);
       assert.doesNotMatch(text, /service test/);
     });
-    await look();
+    await look(page);
     rmSync(broken);
   },
 });

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { DESKTOP, audit, eventually, nodes, play, quorate, sees } from './harness.mjs';
+import { DESKTOP, eventually, look, nodes, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb, startSite } from './operator.mjs';
 
 const [alpha] = nodes;
@@ -32,14 +32,6 @@ async function beginGoingBack(number) {
   await anna.begin(`Go back: revision ${number}`);
 }
 
-/** Audits the page at the width of a phone and of a desktop. */
-async function look() {
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    await audit(page);
-  }
-}
-
 await play({
   async 'going back names the secret that it brings back, and so does the new revision'() {
     await anna.choosePassword();
@@ -55,7 +47,7 @@ await play({
     await page.setViewportSize({ width: 390, height: 320 });
     await beginGoingBack(before);
     assert.equal(await dialog.evaluate(box => box.scrollTop), 0, 'a long dialog opens at its title');
-    await look();
+    await look(page);
     await anna.finish('Go back', `Went back to revision ${before}.`);
     await sees(page, 'Changed the public page; changed the contact ops (Webhook)');
     await fileHas(/revoked-token/);
@@ -78,7 +70,7 @@ await play({
     await beginGoingBack(before);
     await sees(dialog, 'The main public page would then show erp');
     assert.equal(await dialog.locator('.primary').count(), 0);
-    await look();
+    await look(page);
     await anna.press('Close');
   },
 
@@ -87,7 +79,7 @@ await play({
     await edit('shop');
     const texts = await dialog.locator('input, textarea').evaluateAll(all => all.map(input => input.value));
     assert.doesNotMatch(texts.join(), /REDACTED|first-/);
-    await look();
+    await look(page);
     await anna.field('Bearer token').press('Backspace');
     await anna.enter({ URL: `${site.url}/?key=①x`, 'Request headers': 'X-Key: ②\nX-Token: ①\nAccept: text/html' });
     await anna.press('Save');
@@ -109,7 +101,7 @@ await play({
     await anna.press('Save');
     await sees(dialog, 'changed this secret', 'changed this to “2m”');
     assert.equal(await anna.field('Bearer token').getAttribute('aria-invalid'), 'true');
-    await look();
+    await look(page);
     // The other operator has changed this field too, but that was not shown yet.
     await anna.enter({ Timeout: '7s' });
     await anna.press('Save');
@@ -143,7 +135,7 @@ await play({
     await anna.enter({ Group: 'New' });
     await anna.press('Save');
     await sees(question, 'The maintenance window Sun 02:00-04:00 UTC is removed');
-    await look();
+    await look(page);
     await page.keyboard.press('Enter');
     await sees(dialog, 'Nothing was changed');
     assert.equal((await stored()).silences.length, 1);
@@ -172,7 +164,7 @@ await play({
     await anna.enter({ Period: '5h' });
     await anna.press('Save');
     await sees(dialog, 'renamed the check first to third');
-    await look();
+    await look(page);
     await anna.finish('Save', 'Saved third.');
     assert.deepEqual([await storedCheck('first'), (await storedCheck('third')).beat], [undefined, '5h']);
 
