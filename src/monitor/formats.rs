@@ -58,6 +58,9 @@ pub struct CheckReport {
     /// Missing otherwise, and if the check is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unconfirmed_failure: Option<String>,
+    /// How long the queried node's probes have been failing. Present with `unconfirmed_failure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_ms: Option<u64>,
     /// How many of the check's last ten failed tries began within the last hour.
     #[serde(default)]
     pub recent_failed_tries: usize,

@@ -53,6 +53,8 @@ struct NodeResults {
     results: VecDeque<RecentProbe>,
     /// The failed tries, newest first.
     failed_tries: VecDeque<RecentProbe>,
+    /// On this node, when the first try of the latest series of failed tries began.
+    failing_since: LocalTime,
 }
 
 impl RecentProbes {
@@ -64,7 +66,11 @@ impl RecentProbes {
     }
 
     pub(super) fn add_own_try(&mut self, name: &Name, node: &Name, failed: &FailedTry) {
-        let list = &mut self.results_of(name, node).failed_tries;
+        let own = self.results_of(name, node);
+        if own.unconfirmed_try().is_none() {
+            own.failing_since = failed.probed;
+        }
+        let list = &mut own.failed_tries;
         prepend(list, failed.probed, ProbeOutcome::Down, &failed.reason, failed.latency_us);
     }
 
@@ -78,12 +84,11 @@ impl RecentProbes {
         &mut nodes[index]
     }
 
-    /// Returns the reason of the last probe of `node` for the check `name`, if that was a failed try.
-    pub(super) fn unconfirmed_failure(&self, name: &str, node: &Name) -> Option<&str> {
+    /// If the last probe of `node` for the check `name` was a failed try, returns its reason, and
+    /// since when the tries have been failing.
+    pub(super) fn unconfirmed_failure(&self, name: &str, node: &Name) -> Option<(&str, LocalTime)> {
         let own = self.checks.get(name)?.iter().find(|it| it.node == *node)?;
-        let failed = own.failed_tries.front()?;
-        let is_last = own.results.front().is_none_or(|result| result.began < failed.began);
-        is_last.then_some(&*failed.reason)
+        Some((&own.unconfirmed_try()?.reason, own.failing_since))
     }
 
     /// Drops the results that an edit of cluster.yaml has made void. `changed` are the checks that
@@ -126,7 +131,19 @@ impl RecentProbes {
 impl NodeResults {
     fn new(node: Name) -> Self {
         let results = VecDeque::with_capacity(RESULTS_MAX);
-        Self { node, newest: None, results, failed_tries: VecDeque::new() }
+        Self {
+            node,
+            newest: None,
+            results,
+            failed_tries: VecDeque::new(),
+            failing_since: LocalTime(0),
+        }
+    }
+
+    /// Returns the last failed try, unless a result has followed it.
+    fn unconfirmed_try(&self) -> Option<&RecentProbe> {
+        let failed = self.failed_tries.front()?;
+        self.results.front().is_none_or(|result| result.began < failed.began).then_some(failed)
     }
 
     /// Adds the result in `report`, unless it has been added before.

@@ -567,8 +567,11 @@ fn add_failed_tries(
     let is_recent = |probe: &RecentProbe| view.now.local.since(probe.began) < TRIES_COUNTED_FOR;
     row.recent_failed_tries = tries.iter().filter(|(_, probe)| is_recent(probe)).count();
 
-    if voters.contains(&&monitor.node) {
-        row.unconfirmed_failure = recent.unconfirmed_failure(name, &monitor.node).map(Into::into);
+    if voters.contains(&&monitor.node)
+        && let Some((reason, since)) = recent.unconfirmed_failure(name, &monitor.node)
+    {
+        row.unconfirmed_failure = Some(reason.to_owned());
+        row.failing_ms = Some(as_ms(view.now.local.since(since)));
     }
 }
 

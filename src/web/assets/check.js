@@ -2,7 +2,7 @@
 
 import { savedBeatPanel, sentBy } from './beat.js';
 import { axis, latencyChart } from './charts.js';
-import { periodSwitcher, remark, shownPeriod, statePill, targetOf, uptimeBars } from './checks.js';
+import { isFailing, periodSwitcher, remark, shownPeriod, stateMs, statePill, targetOf, uptimeBars } from './checks.js';
 import { checkControls } from './controls.js';
 import { h } from './dom.js';
 import { DAY, count, instant, joined, latency, moment, percent, rough, span } from './format.js';
@@ -13,9 +13,10 @@ import { store, subject } from './store.js';
 const INCIDENTS_MAX = 10;
 
 function verdict(check) {
+  const ms = stateMs(check);
   return h('div',
     h('p', check.node && h('b', `${check.node} `), statePill(check),
-      check.since && ` for ${rough(check.since_ms)}, since ${moment(check.since)}`),
+      ms !== null && ` for ${rough(ms)}, since ${moment(isFailing(check) ? store.answeredAt - ms : check.since)}`),
     remark(check));
 }
 
@@ -85,7 +86,7 @@ export function checkView(name) {
   if (!detail) {
     return panel('No such check', h('p', `There is no check “${name}”. It may have been removed. `, h('a', { href: '/' }, 'See all checks')));
   }
-  const [first] = detail.states, isFailing = detail.states.some(check => check.down_at.length), isJob = first?.kind === 'beat';
+  const [first] = detail.states, isSeenDown = detail.states.some(check => check.down_at.length), isJob = first?.kind === 'beat';
   return [
     h('section.subject', h('h2', name), h('p.soft', first && targetOf(first)), detail.states.map(verdict),
       h('div.controls', checkControls(name, detail.states)),
@@ -93,9 +94,9 @@ export function checkView(name) {
       /^https?:\/\//i.test(first?.runbook) && h('p', h('a', { href: first.runbook }, 'Runbook'))),
     savedBeatPanel(name),
     isJob && jobPanel(detail),
-    isFailing && lastFailure(detail),
+    isSeenDown && lastFailure(detail),
     detail.states.map(history),
-    !isFailing && lastFailure(detail),
+    !isSeenDown && lastFailure(detail),
     failedTries(detail),
     h('div.two',
       h('div.view',

@@ -10,7 +10,7 @@ import { firstSteps } from './settings.js';
 import { PERIODS, checkPath, choosePeriod, navigate, redraw, store, subject } from './store.js';
 
 /** The most serious first. */
-const STATES = ['down', 'unreachable', 'partly', 'warning', 'unknown', 'up', 'paused'];
+const STATES = ['down', 'unreachable', 'partly', 'failing', 'warning', 'unknown', 'up', 'paused'];
 const ROWS_AT_FIRST = 100;
 
 let filter = '', chosenState = null, rowsMax = ROWS_AT_FIRST;
@@ -26,13 +26,19 @@ export const uptimeBars = (check, series) => series &&
 
 export const targetOf = check => joined(check.kind !== 'http' && check.kind, check.target);
 
-/** An outage during planned work is no alarm. */
-const toneOf = check => check.planned && check.state !== 'paused' ? 'maintenance' : check.state;
-
 /** Whether the node that shows this page is repeating a failed probe. */
 export const isFailing = check => Boolean(check.unconfirmed_failure) && !check.planned;
 
-export const statePill = check => isFailing(check) ? pill('warning', 'failing') : pill(toneOf(check), check.state);
+/** The state that the page shows, counts and finds. */
+const stateOf = check => isFailing(check) ? 'failing' : check.state;
+
+/** For how long the check has been in that state, if that is known. */
+export const stateMs = check => (isFailing(check) ? check.failing_ms : check.since_ms) ?? null;
+
+/** An outage during planned work is no alarm. */
+const toneOf = check => check.planned && check.state !== 'paused' ? 'maintenance' : stateOf(check);
+
+export const statePill = check => pill(toneOf(check), stateOf(check));
 
 /** The probes that have failed without causing an outage. A node keeps only the last ten. */
 function failedTries({ unconfirmed_failure: reason, recent_failed_tries: tries }) {
@@ -64,7 +70,7 @@ function row(check, series) {
       h('div', selectionBox(`Select ${subject(check)}`, [check]), h('a', { href: path }, subject(check)), h('small', targetOf(check))),
       remark(check)),
     h('td.state', statePill(check)),
-    h('td.number.wide', check.since ? span(Math.max(check.since_ms, 1000), 1) : '–'),
+    h('td.number.wide', stateMs(check) === null ? '–' : span(Math.max(stateMs(check), 1000), 1)),
     h('td.history', uptimeBars(check, series)),
     h('td.number.wide', ppm === null ? '–' : percent(ppm)),
     h('td.number.wide', check.latency_us === null ? '–' : latency(check.latency_us)));
@@ -86,7 +92,7 @@ function table(groups, found) {
 function matches(check) {
   if (chosenState && toneOf(check) !== chosenState) return false;
   const text = joined(subject(check), check.group, check.kind, check.target).toLowerCase();
-  return filter.toLowerCase().split(' ').every(word => STATES.includes(word) ? check.state === word : word === toneOf(check) || text.includes(word));
+  return filter.toLowerCase().split(' ').every(word => STATES.includes(word) ? stateOf(check) === word : word === toneOf(check) || text.includes(word));
 }
 
 function setFilter(event) {
@@ -113,7 +119,7 @@ function showAll() {
 export function checksView() {
   if (!store.checks?.checks.length) return firstSteps() ?? h('p.soft', 'There are no checks yet.');
   const all = store.checks.checks, byState = grouped(all, toneOf);
-  const rank = check => Math.min(STATES.indexOf('unknown'), STATES.indexOf(check.planned ? 'up' : check.last_state ?? check.state));
+  const rank = check => Math.min(STATES.indexOf('unknown'), STATES.indexOf(check.planned ? 'up' : check.last_state ?? stateOf(check)));
   const heading = check => rank(check) < STATES.indexOf('unknown') ? 'Needs attention' : check.group ?? '';
   const found = [...grouped(all.filter(matches).sort((one, other) => rank(one) - rank(other)), heading).values()].flat();
   return [

@@ -24,6 +24,9 @@ function withoutVerdict() {
 /** The checks themselves name the targets of these findings. */
 const ABOUT_TARGETS = ['targets-down', 'targets-impaired'];
 
+/** The findings that programs are stopped on request. */
+const STOPS = ['service-held', 'suspended'];
+
 /** A line for each code of `findings`, in their order. */
 const linesOf = findings => [...grouped(findings, finding => finding.code).values()]
   .map(([{ state, message }, ...more]) => [state, more.length ? `${message} (and ${more.length} more like it)` : message]);
@@ -51,7 +54,10 @@ export function headline() {
     ['warning', named(having('warning'), 'up, with a warning')],
     ['maintenance', named(planned, 'under planned maintenance')],
   ];
-  if (!problems.length) return [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
+  // Checks that are up say nothing about a program that an operator has stopped.
+  const isStopped = all.some(finding => STOPS.includes(finding.code));
+  const calm = [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
+  if (!problems.length) return isStopped ? led(calm) : calm;
   // The size of the cluster is no news during an outage.
   return [...withBrief(problems), ...lesser.filter(([state, words]) => state === 'warning' && words), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && ![...ABOUT_TARGETS, 'one-failure'].includes(code)))];
 }
