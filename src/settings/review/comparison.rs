@@ -11,8 +11,9 @@ use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use crate::cluster::{self, ClusterDocument};
 use crate::extension;
 use crate::masks::SecretFinder;
+use crate::service::STOPPED_KEY;
 use crate::yaml::YamlNode;
-use crate::yaml_edit::entries::name_of;
+use crate::yaml_edit::entries::{name_of, named};
 use crate::yaml_edit::places::label_of;
 use crate::yaml_edit::{resolve, value_at};
 
@@ -119,6 +120,9 @@ impl Comparison<'_> {
         if paths[1] == [WINDOWS] {
             return self.of_windows(values);
         }
+        if paths[1] == [STOPPED_KEY] {
+            return self.of_stopped_services();
+        }
 
         // A new mapping is one change, but a new list is told by the names of its entries.
         let is_list = matches!(old.or(new), Some(YamlNode::List(_)));
@@ -183,6 +187,18 @@ impl Comparison<'_> {
             let kind = ChangeKind::Renamed(old_name.clone());
             self.changes.push(SettingChange { path, kind, has_secret: false });
             self.changes.append(&mut within);
+        }
+    }
+
+    fn of_stopped_services(&mut self) {
+        let [old, new] = self.trees.map(|tree| named(tree, STOPPED_KEY));
+        for (names, others, kind) in
+            [(&old, &new, ChangeKind::Removed), (&new, &old, ChangeKind::Added)]
+        {
+            for (name, _) in names.iter().filter(|it| !others.contains(it)) {
+                let path = vec![STOPPED_KEY.to_owned(), (*name).to_owned()];
+                self.changes.push(SettingChange { path, kind: kind.clone(), has_secret: false });
+            }
         }
     }
 

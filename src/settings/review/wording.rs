@@ -2,6 +2,7 @@
 
 use super::comparison::{ChangeKind, SettingChange, WINDOWS};
 use crate::keys::{Mapping, Shape};
+use crate::service::STOPPED_KEY;
 use crate::yaml_edit::places::noun_of;
 use crate::{cluster, names};
 
@@ -13,6 +14,10 @@ enum Verb {
     Rename,
     Pause,
     Resume,
+    Stop,
+    Start,
+    BeginStandby,
+    EndStandby,
     Change,
 }
 
@@ -25,6 +30,10 @@ impl Verb {
             Self::Rename => ["renames", "renamed"],
             Self::Pause => ["pauses", "paused"],
             Self::Resume => ["resumes", "resumed"],
+            Self::Stop => ["stops", "stopped"],
+            Self::Start => ["starts", "started"],
+            Self::BeginStandby => ["begins the standby of", "began the standby of"],
+            Self::EndStandby => ["ends the standby of", "ended the standby of"],
             Self::Change => ["changes", "changed"],
         }
     }
@@ -117,6 +126,11 @@ fn clauses(changes: &[SettingChange]) -> Vec<Clause<'_>> {
                 let (verb, entry) = of_entry(mapping, within);
                 (verb, Some(entry))
             }
+            None if section == STOPPED_KEY => {
+                let verb =
+                    if within[0].kind == ChangeKind::Added { Verb::Stop } else { Verb::Start };
+                (verb, within[0].path.get(1).cloned())
+            }
             Some(_) | None => (Verb::Change, None),
         };
         match clauses.iter_mut().find(|it| it.verb == verb && it.section == section) {
@@ -132,7 +146,14 @@ fn of_entry(mapping: &Mapping, changes: &[SettingChange]) -> (Verb, String) {
     let SettingChange { path, kind, .. } = &changes[0];
     let name = path[1].clone();
     let is_about_pause = changes.len() == 1 && path[2..] == ["paused"];
+    let is_about_standby = changes.len() == 1 && path[2..] == ["standby"];
     match kind {
+        ChangeKind::Switched(true) | ChangeKind::Added if is_about_standby => {
+            return (Verb::BeginStandby, name);
+        }
+        ChangeKind::Switched(false) | ChangeKind::Removed if is_about_standby => {
+            return (Verb::EndStandby, name);
+        }
         ChangeKind::Switched(true) if is_about_pause => return (Verb::Pause, name),
         ChangeKind::Switched(false) | ChangeKind::Removed if is_about_pause => {
             return (Verb::Resume, name);

@@ -34,6 +34,7 @@ pub(super) fn describe(tree: &YamlNode, entry: &[Step]) -> String {
 pub(crate) fn noun_of(list: &str) -> &str {
     match list {
         "silences" => "maintenance window",
+        "stopped_services" => "service",
         "invites" => "invitation",
         _ => list.trim_end_matches('s'),
     }

@@ -13,6 +13,8 @@ import { causes, findings, firstView, isReadOnly, redraw, store } from './store.
 const ROWS_MAX = 60;
 
 let entriesMax = 8;
+/** Whether this view has begun to show the first steps. They then stay until they are done. */
+let hasFirstSteps = false;
 
 const isTrouble = finding => finding.state === 'down' || finding.state === 'partly';
 
@@ -120,7 +122,7 @@ function serviceEntry(service) {
   return h('li.ends.wrap', { key: name }, h('div',
     h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
     reason && state !== 'failed' && h('p.warning', reason),
-    h('p.soft', `Ready to take over: ${ready.join(', ') || 'none'}`),
+    h('p.soft', `Ready to take over: ${store.status.quorum.ok ? ready.join(', ') || 'none' : 'none, because no node can be elected'}`),
     failed.length > 0 && h('p.warning', `It has failed on ${failed.join(', ')}, which ${failed.length > 1 ? 'are' : 'is'} not eligible.`),
     hindered.filter(one => !hasFailed(one)).map(one => h('p.warning', `${one.node} is not eligible: ${one.obstacle}`))),
   h('div.controls', serviceControls(service)));
@@ -200,10 +202,11 @@ function accountPanel(history, status) {
 
 export function clusterView() {
   const { status, history } = store, nodes = allNodes(status);
+  hasFirstSteps ||= Boolean(store.document) && !store.document.tree.contacts?.length;
   return [
     listPanel('Services', (status.services ?? []).map(serviceEntry)),
     listPanel('Findings', stories().map(findingEntry)),
-    firstView() === 'cluster' && !store.document?.tree?.contacts?.length && firstSteps(),
+    firstView() === 'cluster' && hasFirstSteps && firstSteps(),
     h('div.two', masterPanel(status, nodes), linksPanel(nodes)),
     nodesPanel(nodes),
     history && accountPanel(history, status),

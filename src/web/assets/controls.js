@@ -116,6 +116,13 @@ export function checkControls(name, states) {
   ];
 }
 
+/** The remark that mastership may not stay on the node `id`. The answer to the transfer says when it returns. */
+function failbackRemark(id) {
+  const { automatic, policy, nodes } = store.status.ranking, isFirst = nodes.some(node => node.id === id && node.rank === 1);
+  return automatic && policy !== 'sticky' && !isFirst && store.document?.tree.election?.failback !== 'never'
+    && 'Mastership can later return to a preferred node by itself. To prevent that, put that node on standby.';
+}
+
 export function nodeControls({ id, role, heard, isMaster }) {
   if (!may('operate') || role !== 'voter') return null;
   const path = ['nodes', id, 'standby'], by = `operator:${store.session.operator}@${store.status.node}`;
@@ -123,7 +130,7 @@ export function nodeControls({ id, role, heard, isMaster }) {
   const standby = () => override({ path, set: { by, since: utcTime(Date.now()) } }, `${id} is on standby`, isOnStandby);
   const transfer = () => acrossHandover(ask('transfer', { to: id }).then(report => report.message), `${id} is master`, status => status.master?.id === id);
   return [
-    heard && !isMaster && confirmed('Make master', id, 'The master stops its services and programs, and this node starts them.', transfer),
+    heard && !isMaster && !isOnStandby(store.status) && confirmed('Make master', id, ['The master stops its services and programs, and this node starts them.', failbackRemark(id)], transfer),
     isOnStandby(store.status) ? action('End standby', () => override({ path }, `${id} is online`, status => !isOnStandby(status)), { about: id })
       : confirmed('Standby', id, `It is then master only if no other node can be.${isMaster ? ' It hands over now.' : ''}`, standby),
   ];

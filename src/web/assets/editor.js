@@ -163,6 +163,8 @@ function openCheckForm(draft, written, title, note) {
     show(result, probeResult(probes));
     result.scrollIntoView({ block: 'center' });
   };
+  // The result says nothing about other values.
+  draft.onInput = () => show(result);
   const fields = draft.build(draft.declarations.checks, pairs, { makers, suggestions: { group: groupsOf(tree) } });
   openDialog(title, [note, fields, result], { Save, 'Probe now': probe }, draft.place);
 }

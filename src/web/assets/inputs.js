@@ -91,7 +91,7 @@ const line = (text, type) => h('input', { ...VERBATIM, value: text, type, autoco
 
 function listInput(key, value) {
   const input = area(Array.isArray(value) && !value.length ? '[]' : [value ?? []].flat().map(scalarText).join('\n'));
-  return { input, note: 'One on each line.', parse: text => parseList(key, text) };
+  return { input, note: key.type === 'command' ? 'The program on the first line, and each argument on a line of its own.' : 'One on each line.', parse: text => parseList(key, text) };
 }
 
 /** The image in `file` as a data URL, scaled down if it is too large for cluster.yaml. */

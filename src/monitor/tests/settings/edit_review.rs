@@ -58,6 +58,8 @@ fn a_summary_names_what_happens_to_each_entry() {
             &window.replace("Patches", "Shop, checks: [shop]"),
             "removed the maintenance window Patches; added the maintenance window Shop",
         ),
+        ("", "stopped_services: [main]", "stopped the service main"),
+        ("stopped_services: [db, main]", "stopped_services: [db]", "started the service main"),
         (shop, &format!("{shop} # a comment"), "changed only comments or the layout"),
     ] {
         assert_eq!(summary(&review_of(old, new).changes), told);

@@ -1,7 +1,7 @@
 // The jobs of the cluster, edits by two operators at once, permissions, and a failover.
 
 import assert from 'node:assert/strict';
-import { DESKTOP, PHONE, audit, crash, eventually, nodes, play, quorate, sees } from './harness.mjs';
+import { DESKTOP, PHONE, audit, crash, eventually, look, nodes, play, quorate, sees } from './harness.mjs';
 import { Operator, PASSWORD, enableWeb } from './operator.mjs';
 
 const [alpha, bravo, charlie] = nodes;
@@ -75,7 +75,14 @@ await play({
     await sees(page, 'running on alpha');
     await confirm(anna, 'Standby', 'alpha');
     await sees(page, /alpha is on standby .*anna/, 'running on bravo');
+    assert.equal(await page.getByRole('button', { name: 'Make master: alpha' }).count(), 0);
+    await anna.begin('Make master: charlie');
+    await look(page, 'make-master');
+    await anna.press('Cancel');
     await boris.finish('End standby: alpha', 'alpha is online.');
+    await anna.follow('Settings');
+    await sees(page, 'Began the standby of the node alpha', 'Ended the standby of the node alpha', 'Stopped the service web', 'Started the service web');
+    await anna.follow('Cluster');
     await confirm(boris, 'Make master', 'alpha');
     await isMaster('alpha');
     await sees(page, /bravo handed over to alpha \(transfer\)/);
