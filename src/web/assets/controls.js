@@ -9,7 +9,7 @@ import { isPublic } from './group_pages.js';
 import { acrossHandover, stopWarning } from './handover.js';
 import { labelled, select, utcTime } from './inputs.js';
 import { ask, currentDocument, edit, may, monitor, post } from './session.js';
-import { refresh, store } from './store.js';
+import { store } from './store.js';
 import { planMaintenance } from './windows.js';
 
 const SILENCES_MS = [30 * MINUTE, HOUR, 4 * HOUR, 12 * HOUR, DAY, 7 * DAY];
@@ -60,10 +60,11 @@ function postNote(check) {
   const about = labelled('About', select([['', 'No particular check'], ...allOf('name').map(name => [name, name])], check));
   const Post = async () => {
     if (!text.input.value.trim()) return text.fail('This is required.') && null;
-    const check = about.input.value || null, known = store.incidents?.notes[0]?.number ?? 0;
-    await record({ 'add-note': { check, text: text.input.value } });
-    await refresh();
-    const pages = store.incidents?.notes.find(note => note.number > known && note.check === check)?.pages;
+    const note = { check: about.input.value || null, text: text.input.value.trim() };
+    await record({ 'add-note': note });
+    // The master decides which pages show it. The note is posted even if that cannot be told.
+    const { notes } = await monitor({ incidents: 0 }).catch(() => ({ notes: [] }));
+    const pages = notes.find(one => one.check === note.check && one.text === note.text)?.pages;
     return !pages ? 'The note is posted.' : pages.length ? `The note is posted on ${abridged(pages)}.` : 'The note is recorded, but no public page shows it.';
   };
   openDialog('Post a note', [text.node, about.node], { Post });

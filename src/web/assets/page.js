@@ -8,7 +8,7 @@ import { instant, span } from './format.js';
 import { headline } from './headline.js';
 import { incidentsView, openIncidents } from './incidents.js';
 import { announce, markStale } from './parts.js';
-import { Refusal, repeat, request } from './requests.js';
+import { Refusal, repeat } from './requests.js';
 import { reloadSession } from './session.js';
 import { loadSettings, settingsView } from './settings.js';
 import { accountControls, setupView, signInView } from './sign_in.js';

@@ -3,7 +3,7 @@
 
 mod balancers;
 mod beats;
-mod browser;
+pub(crate) mod browser;
 mod checks;
 mod exposition;
 mod group_pages;

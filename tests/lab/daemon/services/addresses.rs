@@ -7,14 +7,18 @@
 //! node `index`. Exit code 107 means that a command is refused without `--force`.
 
 use std::fs::File;
+use std::io::Write;
 
 use super::ServiceCluster;
+use crate::lab::daemon::http::browser::play_on;
 use crate::lab::support::findings::await_all_is_well;
 use crate::lab::support::host::python;
 use crate::lab::support::network::Network;
+use crate::lab::support::weights;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, must};
 use crate::support::growing_file::whole_lines;
+use crate::support::load::await_room;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
@@ -512,4 +516,20 @@ fn the_addresses_stay_while_a_program_of_quorate_run_uses_its_grace() {
 
     std::fs::remove_file(services.file("slow-a-")).unwrap();
     assert_eq!(scene.await_holder(old), (old + 1) % 3);
+}
+
+#[test]
+fn the_pages_at_the_address_of_a_service_follow_it_through_a_transfer_and_a_crash() {
+    await_room(weights::BROWSER);
+    let started = AddressCluster::start_by(|services| {
+        // The nodes of a test listen only on their own address.
+        for node in &services.cluster.nodes {
+            let mut file = File::options().append(true).open(node.home.join("node.yaml")).unwrap();
+            writeln!(file, "web: {{listen: \"0.0.0.0:9943\"}}").unwrap();
+        }
+        services.start(BOTH)
+    });
+    let Some((scene, _)) = started else { return };
+    let client = &scene.network.prefixes()[CLIENT];
+    play_on(client, "floating.mjs", &scene.services.cluster, &ADDRESSES[..1]);
 }

@@ -2,18 +2,27 @@
 //! directory that drives the browser. The `install` script in this directory downloads the
 //! dependencies of those scripts.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
+use quorate_alerting::record::{CheckState, Subject, SubjectState};
+use quorate_monitor::daemon::stored_record::decode_record;
+use quorate_monitor::history::UptimeHistory;
+use quorate_protocol::time::WallTime;
+use quorate_system::clock;
 use serde_json::json;
 
 use super::web::{address_of, started};
-use super::{founded, start_monitoring};
+use super::{await_json_value, founded, start_monitoring};
 use crate::lab::support::network::require;
 use crate::lab::support::weights;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::load::await_room;
+use crate::support::polling::eventually;
+use crate::support::rejoining::stored;
 use crate::support::shop::Shop;
 use crate::support::skipping::skip;
 
@@ -26,6 +35,11 @@ const MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/browser/node_
 ///
 /// The test must have awaited the room for a browser before it started the cluster.
 pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
+    play_on(&[], script, cluster, arguments);
+}
+
+/// Like `play`, on the machine that the command prefix `machine` leads to.
+pub(crate) fn play_on(machine: &[String], script: &str, cluster: &Cluster, arguments: &[&str]) {
     if require(&["chromium", "node"]).is_none() {
         return;
     }
@@ -41,7 +55,8 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     let nodes = json!(nodes.collect::<Vec<_>>()).to_string();
     let script = format!("{SCRIPTS}/{script}");
 
-    run(&[], ["node", &script, &nodes].iter().chain(arguments)).printed();
+    let folder = format!("SCREENSHOTS={}", std::env::var("SCREENSHOTS").unwrap_or_default());
+    run(machine, ["env", &folder, "node", &script, &nodes].iter().chain(arguments)).printed();
 }
 
 #[test]
@@ -166,4 +181,50 @@ fn an_operator_confirms_the_password_and_publishes_a_page_for_a_group() {
 fn the_dialogs_of_a_session_end_with_it() {
     await_room(weights::BROWSER);
     play_signed_in("sessions.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn the_pages_of_customers_show_only_what_was_published_and_no_false_recovery() {
+    await_room(weights::BROWSER);
+    play_signed_in("customers.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn the_pages_show_the_bars_and_uptimes_of_a_year() {
+    const DAY_S: u64 = 86_400;
+    await_room(weights::BROWSER);
+    let mut cluster = founded(1);
+    // The job never reports, so today adds no time.
+    start_monitoring(&mut cluster, "checks: [{name: shop, beat: 1h, public: true}]");
+    let mut record = eventually("the record has the name of the check's history", || {
+        let record = decode_record(stored(&cluster.nodes[0])?.committed.attached()).unwrap();
+        (!record.identities.checks.is_empty()).then_some(record)
+    });
+    cluster.crash("alpha");
+
+    // The script counts days back from today, so the day must not end while it runs.
+    let now_s = loop {
+        let now_s = clock::wall_ms() / 1000;
+        if DAY_S - now_s % DAY_S > 120 {
+            break now_s;
+        }
+        clock::pause(Duration::from_secs(1));
+    };
+
+    let history = UptimeHistory::new(&cluster.nodes[0].state());
+    for days_ago in (1..365).rev() {
+        let state = if [10, 200].contains(&days_ago) { CheckState::Down } else { CheckState::Up };
+        let shop =
+            (Subject::Check("shop".into(), None), SubjectState { state, ..Default::default() });
+        record.states = [shop].into();
+        let midnight = (now_s / DAY_S - days_ago) * DAY_S;
+        history.count(midnight..midnight + 3600, &record, &BTreeSet::new(), &|_| None);
+        // Only a few unsaved days are kept in memory.
+        history.save(WallTime((midnight + 3600) * 1000)).unwrap();
+    }
+
+    cluster.node("alpha").start();
+    cluster.await_settled();
+    await_json_value(&cluster.nodes[0].http, "/public/status.json", "/checks/0/name", "shop");
+    play("year.mjs", &cluster, &[]);
 }

@@ -64,8 +64,9 @@ await play({
     for (const name of names) await quorate(master, 'check', 'add', name, 'beat=1h');
     await page.setViewportSize({ width: 390, height: 800 });
     await sees(page.locator('.checks'), ...names);
-    const isWhole = links => links.map(link => link.getBoundingClientRect().right <= link.parentNode.getBoundingClientRect().right);
+    const isWhole = links => links.map(it => it.getBoundingClientRect().right <= it.parentNode.getBoundingClientRect().right);
     assert.deepEqual(await page.locator('.checks a').evaluateAll(isWhole), [true, true]);
+    await page.locator('.checks').scrollIntoViewIfNeeded();
     await look(page, 'long-names');
     for (const name of names) await quorate(master, 'check', 'remove', name);
   },

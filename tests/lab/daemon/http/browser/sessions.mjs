@@ -1,6 +1,7 @@
 // What a browser keeps when a login ends or changes: nothing.
 
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { DESKTOP, eventually, look, nodes, play, quorate, sees } from './harness.mjs';
 import { Operator, PASSWORD, enableWeb } from './operator.mjs';
 
@@ -86,7 +87,9 @@ await play({
     for (let round = 0; round < 2; round++) await page.waitForResponse(/\/api\/session/);
     assert.equal(await anna.field('Name').inputValue(), 'half typed');
 
-    await quorate(alpha, 'set', 'operators.boris.permission=read');
+    const lowered = `${alpha.state}/../lowered.yaml`;
+    writeFileSync(lowered, (await quorate(alpha, 'show')).replace(/(boris[^]*?permission: )admin/, '$1read'));
+    await quorate(alpha, 'apply', lowered);
     await sees(page, 'boris (read)');
     await isGone('half typed');
     assert.deepEqual(await page.locator('#view button').allTextContents(), []);
