@@ -169,9 +169,10 @@ pub(crate) const NOTE: CommandSpec = CommandSpec {
         option("remove", "N", "remove the note with this number"),
         JSON,
     ],
-    about: "TEXT is plain text of at most 1000 bytes. The note appears only on the pages that\n\
-            show CHECK now; without --check, only on the main page. Each page keeps its last\n\
-            30 notes, and those about an open outage. `quorate incidents` lists the notes.",
+    about: "TEXT is plain text of at most 1000 bytes. The note appears only on the pages\n\
+            that show CHECK now; without --check, only on the main page. Each page keeps\n\
+            its last 30 notes, and those about an open outage. `quorate incidents` lists\n\
+            the notes with their numbers.",
     exits: RECORDING,
     examples: "quorate note 'Orders are delayed.' --check shop",
     ..spec("note", Monitor, "put a note on the public status page", |args| {
