@@ -430,7 +430,7 @@ pub struct PublicStatusReport {
     pub time: String,
     /// The title of the page.
     pub title: String,
-    /// The most serious state of any check. A check that was paused during an incident counts as
+    /// The most serious state of any check. A check that was paused while it was failing counts as
     /// `unknown`.
     pub state: Word<PublicState>,
     /// The overall state as a sentence.

@@ -87,31 +87,9 @@ impl<'a> PublicFacts<'a> {
     fn evaluate_once(&mut self, check: &Check) -> Option<PublicCheck> {
         let policy = self.view.settings.config.checks.get(&check.name)?;
         let is_planned = self.planned.contains(&check.name);
-        let assess = || PublicCheck {
-            is_unresolved: policy.is_paused
-                && was_failing(check, policy, self.view, &self.incidents),
-            ..PublicCheck::of(check, policy, is_planned, self.view, self.history)
-        };
+        let assess = || PublicCheck::of(check, policy, is_planned, self.view, self.history);
         Some(self.checks.entry(check.name.clone()).or_insert_with(assess).clone())
     }
-}
-
-/// Returns whether the pause of `check` has ended one of `incidents`.
-fn was_failing(
-    check: &Check,
-    policy: &CheckPolicy,
-    view: &MonitorView,
-    incidents: &[PublicIncident],
-) -> bool {
-    let states = Subject::all_of(&check.name, policy).filter_map(|it| view.record.states.get(&it));
-    let paused_at = states.filter(|it| it.state == CheckState::Paused).map(|it| it.since).min();
-
-    // An incident is still open until the master has recorded the pause.
-    let is_ended_by_pause = |incident: &PublicIncident| match incident.ended {
-        Some(ended) => incident.is_withdrawn && paused_at.is_some_and(|at| at <= ended),
-        None => true,
-    };
-    incidents.iter().filter(|it| it.check == check.name).any(is_ended_by_pause)
 }
 
 impl PublicStatus {
@@ -250,8 +228,17 @@ impl PublicCheck {
 
         let uptime_ppm = total(last_days(&days, 30)).up_ppm();
         let latency_us = total(last_days(&days, 2)).latency_us;
-        Self { name, state, is_unresolved: false, uptime_ppm, latency_us, report }
+        let is_unresolved = policy.is_paused && was_failing(&name, policy, view);
+        Self { name, state, is_unresolved, uptime_ppm, latency_us, report }
     }
+}
+
+/// Returns whether visitors saw the paused check `name` as down or degraded before its pause. The
+/// record has that state until the master has noticed the pause.
+fn was_failing(name: &Name, policy: &CheckPolicy, view: &MonitorView) -> bool {
+    let recorded = Subject::all_of(name, policy).filter_map(|it| view.record.states.get(&it));
+    let mut states = recorded.map(|it| public_state(it.paused_in.unwrap_or(it.state), policy));
+    states.any(|state| state >= PublicState::Degraded)
 }
 
 /// Returns the worst state of the check `name` on any node, and its worst uptime for each day,
