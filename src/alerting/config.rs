@@ -38,8 +38,8 @@ pub const MAIN_PAGE: &str = "";
 /// What a public page shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PageScope {
-    /// A fingerprint of the page's groups, by which the page is recognized after a rename (M36).
-    pub groups: u32,
+    /// The fingerprints of the page's groups, by which it is recognized after a rename (M36).
+    pub groups: BTreeSet<u32>,
     pub checks: BTreeSet<Name>,
 }
 

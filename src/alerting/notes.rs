@@ -4,12 +4,13 @@
 //! of cluster.yaml adds a page to it (M36).
 
 use std::collections::BTreeMap;
+use std::mem;
 
 use quorate_protocol::text::{Name, one_line};
 use quorate_protocol::time::WallTime;
 
 use crate::config::{MAIN_PAGE, MonitorConfig};
-use crate::record::{Incident, Note, Record};
+use crate::record::{CheckState, Note, PageIdentity, Record};
 
 /// The maximum length of a note, in bytes.
 pub const NOTE_BYTES_MAX: usize = 1000;
@@ -65,10 +66,9 @@ impl Note {
         OVERHEAD_BYTES + self.text.len() + names.map(|name| name.len()).sum::<usize>()
     }
 
-    /// Returns whether this note was posted during `outage`, and is general or about its check.
-    fn is_about(&self, outage: &Incident) -> bool {
-        let Some(check) = outage.subject.check() else { return false };
-        self.check.as_ref().is_none_or(|own| own == check) && self.is_within(outage.began(), None)
+    /// Returns whether this note is general or about `check`, and was posted after `since`.
+    fn is_about(&self, check: &Name, since: WallTime) -> bool {
+        self.check.as_ref().is_none_or(|own| own == check) && self.is_within(since, None)
     }
 }
 
@@ -92,9 +92,10 @@ pub(crate) fn add(
     let boards = note.boards();
     notes.push(note);
 
-    let outages: Vec<_> = record.open_incidents().filter(|it| !it.is_warning).collect();
-    let is_needed =
-        |note: &Note| note.number == number || outages.iter().any(|it| note.is_about(it));
+    let outages = open_outages(record);
+    let is_needed = |note: &Note| {
+        note.number == number || outages.iter().any(|(check, since)| note.is_about(check, *since))
+    };
     let mut room = Room { needed: notes.iter().map(is_needed).collect(), notes };
     for board in &boards {
         room.limit_count(board);
@@ -104,6 +105,17 @@ pub(crate) fn add(
     record.notes = room.notes;
     follow_edits(record, config);
     Ok(())
+}
+
+/// Returns the checks that are down, each with the start of its outage. A check that is down with
+/// its dependency has no incident.
+fn open_outages(record: &Record) -> Vec<(&Name, WallTime)> {
+    let incidents = record.open_incidents().filter(|it| !it.is_warning);
+    let unreachable = record.states.iter().filter(|(_, it)| it.state == CheckState::Unreachable);
+    let all = incidents
+        .map(|it| (&it.subject, it.began()))
+        .chain(unreachable.map(|(subject, it)| (subject, it.since)));
+    all.filter_map(|(subject, since)| Some((subject.check()?, since))).collect()
 }
 
 /// Returns `text` as a note has it: with its line breaks, but without other control characters.
@@ -123,22 +135,52 @@ pub(crate) fn follow_edits(record: &mut Record, config: &MonitorConfig) {
         return;
     }
 
-    // A page is renamed if its name disappears, and another name appears with the same groups.
-    let pages: BTreeMap<_, _> =
-        config.pages.iter().map(|(name, page)| (name.clone(), page.groups)).collect();
-    for (old, groups) in record.pages.iter().filter(|(name, _)| !pages.contains_key(*name)) {
-        let mut added = pages.iter().filter(|(name, _)| !record.pages.contains_key(*name));
-        let Some((new, _)) = added.find(|(_, own)| *own == groups) else { continue };
-        for audience in record.notes.iter_mut().filter_map(|note| note.audience.as_mut()) {
-            if audience.remove(old) {
-                audience.insert(new.clone());
+    follow_pages(record, config);
+    for note in &mut record.notes {
+        note.fix_audience(config);
+    }
+}
+
+/// Updates the audiences for the pages that were added, renamed or removed since the last call.
+fn follow_pages(record: &mut Record, config: &MonitorConfig) {
+    let mut known = mem::take(&mut record.pages);
+    let mut audiences: Vec<_> =
+        record.notes.iter_mut().filter_map(|it| it.audience.as_mut()).collect();
+
+    for (name, page) in &config.pages {
+        let identity = PageIdentity { groups: page.groups.clone(), is_removed: false };
+        record.pages.insert(name.clone(), identity);
+        let before = known.remove(name);
+        if before.as_ref().is_some_and(|it| !it.is_removed) {
+            continue;
+        }
+
+        // The name of a removed page may be used again for another customer. The main page has no
+        // groups.
+        let is_same =
+            |old: &PageIdentity| old.groups == page.groups || !old.groups.is_disjoint(&page.groups);
+        if before.is_some_and(|it| !is_same(&it)) {
+            for audience in &mut audiences {
+                audience.remove(name);
+            }
+        }
+
+        let mut vanished =
+            known.iter().filter(|(old, it)| !it.is_removed && !config.pages.contains_key(*old));
+        let Some((old, _)) = vanished.find(|(_, it)| is_same(it)) else { continue };
+        let old = old.clone();
+        known.remove(&old);
+        for audience in &mut audiences {
+            if audience.remove(&old) {
+                audience.insert(name.clone());
             }
         }
     }
-    record.pages = pages;
 
-    for note in &mut record.notes {
-        note.fix_audience(config);
+    for (name, identity) in known {
+        if audiences.iter().any(|audience| audience.contains(&name)) {
+            record.pages.insert(name, PageIdentity { is_removed: true, ..identity });
+        }
     }
 }
 

@@ -46,7 +46,7 @@ pub struct Definition {
     /// A hash of the entry's settings. It excludes settings that refer to other entries, and
     /// settings that only affect how the entry is displayed.
     pub fingerprint: u32,
-    /// A hash of a check's kind and whole target. It is the same for all contacts.
+    /// A hash of a check's kind, group and whole target. It is the same for all contacts.
     pub target: u32,
     /// The previous name of the entry, if cluster.yaml gives one in the key `was`.
     pub was: Option<Name>,

@@ -77,10 +77,10 @@ pub struct Record {
     pub silences: Vec<Silence>,
     /// The notes that were created with `quorate note`, oldest first.
     pub notes: Vec<Note>,
-    /// While there are notes, the public pages with the fingerprints of their groups. They are used
-    /// to detect renames (M36).
+    /// While there are notes, the public pages, including the removed ones that a note names. They
+    /// are used to detect renames (M36).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub pages: BTreeMap<Name, u32>,
+    pub pages: BTreeMap<Name, PageIdentity>,
     /// The nodes whose probes fail because their own network connection is down (M3).
     pub isolated: Vec<Name>,
     /// The state needed to monitor the cluster itself.
@@ -111,6 +111,16 @@ pub struct Silence {
     /// The group as whose member the check was silenced. The check may have other silences too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Name>,
+}
+
+/// What distinguishes a public page from another one that has its name later.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PageIdentity {
+    /// The fingerprints of the page's groups.
+    pub(crate) groups: BTreeSet<u32>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_removed: bool,
 }
 
 /// A message from an operator that is shown on the public status page.

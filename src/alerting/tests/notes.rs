@@ -1,6 +1,6 @@
 //! Tests of the audience of notes, and of their limits (M36).
 
-use super::settled;
+use super::{check, settled};
 use crate::command::{CommandRefusal, MonitorCommand};
 use crate::config::{MonitorConfig, PageScope};
 use crate::notes::{self, ALL_NOTES_BYTES_MAX, NOTE_BYTES_MAX, NOTES_PER_PAGE};
@@ -9,7 +9,7 @@ use crate::tests::sim::world::{World, check_name, config};
 
 /// Adds the page `name`, which shows `checks`.
 fn publish(config: &mut MonitorConfig, name: &str, checks: &[usize]) {
-    let groups = checks.iter().map(|index| 1 << index).sum();
+    let groups = checks.iter().map(|index| *index as u32).collect();
     let checks = checks.iter().copied().map(check_name).collect();
     config.pages.insert(name.into(), PageScope { groups, checks });
 }
@@ -38,7 +38,7 @@ impl World {
 /// M36
 #[test]
 fn a_note_follows_a_renamed_page_but_appears_on_no_further_one() {
-    let mut world = settled(3, config(3, 1, 1));
+    let mut world = settled(3, config(3, 2, 1));
     world.post(0, "private").unwrap();
     publish(&mut world.config, "first", &[0]);
     world.post(0, "for the first").unwrap();
@@ -48,9 +48,38 @@ fn a_note_follows_a_renamed_page_but_appears_on_no_further_one() {
 
     world.fail_over();
     world.config.pages.remove("first");
-    publish(&mut world.config, "renamed", &[0]);
+    publish(&mut world.config, "renamed", &[0, 1]);
     assert_eq!(world.notes_on("renamed"), ["for the first"]);
     assert!(world.notes_on("second").is_empty());
+}
+
+/// M36
+#[test]
+fn a_removed_page_gets_its_notes_back_only_with_one_of_its_groups() {
+    for (group, notes) in [(0, 1), (7, 0)] {
+        let mut world = with_pages(1);
+        world.post(0, "for the first customer").unwrap();
+        let page = world.config.pages.remove("p0").unwrap();
+        world.run_for(2);
+        world.config.pages.insert("p0".into(), PageScope { groups: [group].into(), ..page });
+        assert_eq!(world.notes_on("p0").len(), notes);
+    }
+}
+
+/// M36
+#[test]
+fn a_note_on_a_check_that_is_down_with_its_dependency_is_kept() {
+    let mut config = config(3, 3, 1);
+    check(&mut config, 1).needs = vec![check_name(0)];
+    publish(&mut config, "all", &[1, 2]);
+    let mut world = settled(3, config);
+    world.targets[0].is_down = true;
+    world.down_for(1, 20);
+    assert_eq!(world.committed.open_incidents().count(), 1);
+
+    world.post(1, "outage").unwrap();
+    (0..35).for_each(|step| world.post(2, &step.to_string()).unwrap());
+    assert_eq!(world.notes_on("all")[0], "outage");
 }
 
 /// M36

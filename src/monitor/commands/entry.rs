@@ -175,7 +175,7 @@ pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
     about: "An open incident of the check ends. The check is also removed from `needs`,\n\
             `uplink` and maintenance windows. A window that covers nothing else is\n\
             removed, in a terminal after a question. If the check returns within 30 days,\n\
-            with its name and its target, it has its history again.",
+            with its name, group and target, it has its history again.",
     exits: EXITS,
     examples: "quorate check remove shop",
     ..spec("check remove", Monitor, "remove a check", parse)

@@ -282,11 +282,11 @@ pub(super) fn read(
             let problem = item.problem(format!("two checks are named `{}`", check.name));
             top.tolerate::<()>(Err(problem.hint("names must be unique: rename or remove one")))?;
         }
-        // A header or `sni` may select the site. A beat has no address, so its token and its group
-        // tell whose job it is.
-        let qualifiers =
-            if check.probe.is_some() { ["headers", "sni"] } else { ["token", "group"] };
-        let target_keys = [&[check.kind()][..], &qualifiers].concat();
+        // A header or `sni` may select the site. A beat has no address, so its token tells whose job
+        // it is. In another group, the history could be shown to another customer.
+        let qualifiers: &[&str] =
+            if check.probe.is_some() { &["headers", "sni"] } else { &["token"] };
+        let target_keys = [&[check.kind(), "group"], qualifiers].concat();
         let definitions = &mut config.definitions.checks;
         top.tolerate(definition::add(&check.name, &table, &target_keys, definitions))?;
         dependents.extend(table.field(&NEEDS).map(|field| (check.name.clone(), field)));

@@ -73,7 +73,7 @@ impl Monitoring {
     /// Returns what each public page shows, for `MonitorConfig::pages`.
     pub(super) fn page_scopes(&self) -> BTreeMap<Name, PageScope> {
         let scope = |groups: &[Name], checks: Vec<&Check>| PageScope {
-            groups: definition::fingerprint(&groups.join("\n")),
+            groups: groups.iter().map(|group| definition::fingerprint(group)).collect(),
             checks: checks.iter().map(|check| check.name.clone()).collect(),
         };
 

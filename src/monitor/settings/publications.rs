@@ -68,7 +68,11 @@ pub(super) fn review(
     for on_page in shown.chunk_by(|one, other| one.page == other.page) {
         let page = describe(on_page[0].page);
         if let Some(checks) = listed(on_page, Shown::is_new) {
-            review.publications.push(format!("{page} begins to show {checks}"));
+            // The group that the check leaves may have been a step between two customers.
+            let has_past =
+                |it: &Shown<'_>| it.is_new() && it.changes_group() && it.old_pages.is_empty();
+            let past = if on_page.iter().any(has_past) { ", including the history" } else { "" };
+            review.publications.push(format!("{page} begins to show {checks}{past}"));
         }
 
         let is_moved = |it: &Shown<'_>| it.changes_group() && it.former_page().is_some();
@@ -88,8 +92,8 @@ pub(super) fn review(
         }
         if let Some(checks) = listed(on_page, Shown::is_unhidden) {
             review.unhiding = Some(format!(
-                "{page} would then show {checks}, because `public: false` is left out: set \
-                 `public` to false again, or to true"
+                "{page} would then show {checks}, because `public: false` is left out: keep \
+                 that key, or first publish the check with `quorate check set CHECK public=`"
             ));
         }
     }

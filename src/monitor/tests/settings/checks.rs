@@ -97,6 +97,7 @@ fn the_target_by_which_a_removed_check_is_recognized_includes_its_hidden_parts()
     assert_eq!(target("http: 'http://a/?c=1'"), target("http: 'http://a/?c=1', every: 1m"));
     assert_ne!(target("http: 'http://a/?c=1'"), target("http: 'http://a/?c=2'"));
     assert_ne!(target("ping: a"), target("tls: a"));
+    assert_ne!(target("ping: a, group: Acme"), target("ping: a, group: Bolt"));
     assert_ne!(target("http: 'http://a', headers: {Host: b}"), target("http: 'http://a'"));
     assert_eq!(target("beat: 1h"), target("beat: 1h, grace: 1m"));
     for other in ["beat: 2h", "beat: 1h, group: Acme", "beat: 1h, token: other-token"] {
