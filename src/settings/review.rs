@@ -70,6 +70,13 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
     let zones = new.zones.check(old.text(), &new.source, file, time_zone::is_unknown);
     review.refusals.extend([unread.err(), zones.err()].into_iter().flatten());
 
+    let unhiding = match omissions {
+        Omissions::Deliberate => None,
+        Omissions::Doubtful => sections.pages.unhiding,
+    };
+    let leaks = sections.pages.disclosure.into_iter().chain(unhiding);
+    review.refusals.extend(leaks.map(|why| ConfigError::new(file, why)));
+
     // These are likely mistakes, such as a window in the past. They are refused in a key that the
     // user has just typed. A whole file may have them for good reasons, such as its age.
     let mistakes = added(&old.sections.warnings_at(now_ms), new.sections.warnings_at(now_ms));
@@ -90,12 +97,6 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
         }
     }
 
-    let unhiding = match omissions {
-        Omissions::Deliberate => None,
-        Omissions::Doubtful => sections.pages.unhiding,
-    };
-    let leaks = sections.pages.disclosure.into_iter().chain(unhiding);
-    review.refusals.extend(leaks.map(|why| ConfigError::new(file, why)));
     review
 }
 
