@@ -6,6 +6,7 @@ pub(crate) mod daemon;
 pub(crate) mod monitor;
 pub(crate) mod protocol;
 pub(crate) mod small_build;
+pub(crate) mod stored;
 pub(crate) mod supervisor;
 pub(crate) mod support;
 pub(crate) mod upgrade;
