@@ -14,18 +14,11 @@ const STRICT: &str = "QUORATE_CI";
 
 // The reasons for skipping a test that are tolerated even in CI. See `EXCUSED`.
 pub const NO_CELLS: &str = "the whole matrix runs only with CONTAINMENT=all";
-pub const NO_OLD_RELEASE: &str =
-    "it needs a release before 0.8.0: run tests/tools/lab/upgrade REVISION";
 pub const NO_OOM_SCORE: &str = "lowering oom_score_adj needs CAP_SYS_RESOURCE";
 
 /// The only skips that are allowed when [`STRICT`] is set, as pairs of test name and reason.
-pub const EXCUSED: [(&str, &str); 5] = [
+pub const EXCUSED: [(&str, &str); 3] = [
     ("every_cell_of_the_matrix_keeps_its_promise", NO_CELLS),
-    ("a_node_whose_build_has_no_services_is_the_last_resort", NO_OLD_RELEASE),
-    (
-        "a_job_runs_once_per_slot_even_if_a_master_without_job_support_comes_in_between",
-        NO_OLD_RELEASE,
-    ),
     // Lowering an OOM score needs `CAP_SYS_RESOURCE`, which containers commonly withhold even from
     // root.
     (

@@ -14,7 +14,6 @@ use quorate_wire::services::ServiceState;
 use serde_json::Value;
 
 use crate::lab::daemon::services::command_line::assert_works_as_process_1;
-use crate::lab::support::previous_release;
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Outcome, QUORATE, run};

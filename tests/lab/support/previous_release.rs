@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use crate::support::command::run;
 use crate::support::skipping::skip;
 
-/// The releases from which contrib/doc/upgrade.md promises a rolling upgrade.
-pub(crate) const SUPPORTED: [&str; 2] = ["1.2.0", "1.1.0"];
+/// The release from which contrib/doc/upgrade.md promises a rolling upgrade.
+pub(crate) const PREVIOUS: &str = "1.3.0";
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previous-release");
 /// The script's exit code if the release has not been built, or if git does not have its commit.
@@ -24,7 +24,7 @@ pub(crate) fn program(version: &str) -> Option<PathBuf> {
     Some(found.printed().trim_end().into())
 }
 
-/// Returns the path of the small build of release `version`. The small build exists since 0.10.0.
+/// Returns the path of the small build of release `version`.
 pub(crate) fn small_program(version: &str) -> Option<PathBuf> {
     Some(program(version)?.with_file_name("quorate-small"))
 }

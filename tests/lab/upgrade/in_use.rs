@@ -12,7 +12,7 @@ use super::becomes;
 use crate::lab::daemon::http::web::{Browser, PASSWORD, enable, is_open, token_in};
 use crate::lab::small_build::small_build;
 use crate::lab::support::network::require;
-use crate::lab::support::previous_release::{program, small_program};
+use crate::lab::support::previous_release::{PREVIOUS, program, small_program};
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, run};
@@ -32,53 +32,13 @@ exec sleep 3600
 const JOB: &str = r#"echo "$QUORATE_NODE $QUORATE_JOB" >>"$0/jobs""#;
 
 #[test]
-fn upgrading_from_1_2_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("1.2.0"), small_program("1.2.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_1_1_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("1.1.0"), small_program("1.1.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_1_0_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("1.0.0"), small_program("1.0.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_0_12_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("0.12.0"), small_program("0.12.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_0_11_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("0.11.0"), small_program("0.11.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_0_10_0_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(full), Some(small)) = (program("0.10.0"), small_program("0.10.0")) else { return };
-    upgrade_from(&full, &small);
-}
-
-#[test]
-fn upgrading_from_0_9_0_to_a_small_witness_loses_and_repeats_nothing() {
-    let Some(full) = program("0.9.0") else { return };
-    upgrade_from(&full, &full);
-}
-
-/// Upgrades a cluster node by node, and checks it after each step. `voters` and `witness` are the
-/// old binaries.
-fn upgrade_from(voters: &Path, witness: &Path) {
+fn upgrading_with_a_small_witness_loses_and_repeats_nothing() {
+    let (Some(voters), Some(witness)) = (program(PREVIOUS), small_program(PREVIOUS)) else {
+        return;
+    };
     let Some(()) = require(&["flock"]) else { return };
     let Some(small) = small_build() else { return };
-    let mut site = Site::start(voters, witness);
+    let mut site = Site::start(&voters, &witness);
     // `assert_intact` takes the expected log of service starts, with one node name per start. So
     // far only alpha has started the service.
     site.assert_intact("alpha\n");

@@ -10,7 +10,6 @@ mod host;
 use self::host::{Host, NODES, ON_BRAVO};
 use super::eventually;
 use super::inits::INITS;
-use crate::lab::support::previous_release;
 
 /// Installs and starts a node, runs `meanwhile`, and purges the node. Asserts that no file, user or
 /// group is left behind.
@@ -93,21 +92,6 @@ fn a_node_that_waits_for_its_peers_is_upgraded_and_counts_as_up_unless_it_is_fro
         host.simulate_new_release();
         host.install("--wait 1").refused(75, &["its status is unknown", "Nothing was changed"]);
     }
-}
-
-/// That release does not say `state=waiting`.
-#[test]
-fn a_waiting_node_of_release_1_1_0_is_upgraded() {
-    let Some(older) = previous_release::program("1.1.0") else { return };
-    let Some(host) = Host::with("systemd") else { return };
-    host.machine.install("opt/older", &older);
-    host.install("--binary /opt/older").printed();
-    host.enable_with_absent_peer();
-    eventually("the node waits", || host.ask("status").stderr.contains("is waiting"));
-
-    let printed = host.install("").printed();
-    assert!(printed.contains("the daemon is running again"), "{printed}");
-    host.ask("status").refused(75, &["state=waiting"]);
 }
 
 #[test]
