@@ -4,6 +4,7 @@
 //! `tests/tools/lab/upgrade`.
 
 mod in_use;
+mod too_old;
 
 use std::fs;
 use std::path::{Path, PathBuf};

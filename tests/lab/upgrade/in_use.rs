@@ -1,7 +1,7 @@
-//! Tests the rolling upgrade of a cluster that has a service, a job, a web login and an open
-//! incident.
+//! Tests the rolling upgrade and downgrade of a cluster that has a service, a job, a web login and
+//! an open incident.
 //!
-//! alpha is the first master. charlie is a witness, and is upgraded to the small build.
+//! alpha is the first master. charlie is a witness, and runs the small build.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,30 +33,60 @@ const JOB: &str = r#"echo "$QUORATE_NODE $QUORATE_JOB" >>"$0/jobs""#;
 
 #[test]
 fn upgrading_with_a_small_witness_loses_and_repeats_nothing() {
-    let (Some(voters), Some(witness)) = (program(PREVIOUS), small_program(PREVIOUS)) else {
-        return;
-    };
-    let Some(()) = require(&["flock"]) else { return };
-    let Some(small) = small_build() else { return };
-    let mut site = Site::start(&voters, &witness);
-    // `assert_intact` takes the expected log of service starts, with one node name per start. So
-    // far only alpha has started the service.
-    site.assert_intact("alpha\n");
-
-    site.upgrade("charlie", small.to_str().unwrap());
-    site.assert_intact("alpha\n");
-    site.upgrade("bravo", QUORATE);
-    site.assert_intact("alpha\n");
-    site.cluster.node("alpha").ask(&["transfer", "bravo"]).printed();
-    site.assert_intact("alpha\nbravo\n");
-    site.upgrade("alpha", QUORATE);
-    site.assert_intact("alpha\nbravo\n");
+    let Some(site) = upgraded_site() else { return };
 
     // A new job runs on the new master, and the old job is not repeated.
     site.fire("reports");
     assert_eq!(site.read_log("jobs"), "alpha invoices\nbravo reports\n");
     site.incident_ends_once();
     assert_eq!(site.read_log("service"), "alpha\nbravo\n");
+}
+
+#[test]
+fn downgrading_after_an_upgrade_loses_and_repeats_nothing() {
+    let Some((voters, witness)) = previous_builds() else { return };
+    let Some(mut site) = upgraded_site() else { return };
+
+    site.replace("charlie", witness.to_str().unwrap());
+    site.assert_intact("alpha\nbravo\n");
+    site.replace("alpha", voters.to_str().unwrap());
+    site.assert_intact("alpha\nbravo\n");
+    site.cluster.node("bravo").ask(&["transfer", "alpha"]).printed();
+    site.assert_intact("alpha\nbravo\nalpha\n");
+    site.replace("bravo", voters.to_str().unwrap());
+    site.assert_intact("alpha\nbravo\nalpha\n");
+
+    site.fire("reports");
+    assert_eq!(site.read_log("jobs"), "alpha invoices\nalpha reports\n");
+    site.incident_ends_once();
+    assert_eq!(site.read_log("service"), "alpha\nbravo\nalpha\n");
+}
+
+/// Returns the full and the small build of the previous release.
+fn previous_builds() -> Option<(PathBuf, PathBuf)> {
+    Some((program(PREVIOUS)?, small_program(PREVIOUS)?))
+}
+
+/// Starts a cluster with the previous release, upgrades it node by node, and checks it after each
+/// step. bravo is master in the end. Returns `None` if the test must be skipped.
+fn upgraded_site() -> Option<Site> {
+    require(&["flock"])?;
+    let small = small_build()?;
+    let (voters, witness) = previous_builds()?;
+    let mut site = Site::start(&voters, &witness);
+    // `assert_intact` takes the expected log of service starts, with one node name per start. So
+    // far only alpha has started the service.
+    site.assert_intact("alpha\n");
+
+    site.replace("charlie", small.to_str().unwrap());
+    site.assert_intact("alpha\n");
+    site.replace("bravo", QUORATE);
+    site.assert_intact("alpha\n");
+    site.cluster.node("alpha").ask(&["transfer", "bravo"]).printed();
+    site.assert_intact("alpha\nbravo\n");
+    site.replace("alpha", QUORATE);
+    site.assert_intact("alpha\nbravo\n");
+    Some(site)
 }
 
 /// A cluster under upgrade, with the monitored shop and the browser through which the test observes
@@ -90,9 +120,9 @@ impl Site {
         Self { cluster, shop, browser }
     }
 
-    /// Upgrades the node `name` to the binary `program` and verifies it, following steps 2 and 3 of
+    /// Restarts the node `name` with the binary `program` and verifies it, following steps 2 and 3 of
     /// contrib/doc/upgrade.md.
-    fn upgrade(&mut self, name: &str, program: &str) {
+    fn replace(&mut self, name: &str, program: &str) {
         becomes(&mut self.cluster, name, program);
         let node = self.cluster.node(name);
         node.ask(&["wait", "--for", "master", "--timeout", "60s"]).printed();
