@@ -51,7 +51,7 @@ fn installs_and_uninstalls(image: &Image, init: &str, files: &[&str]) {
     // The installed service files must equal those that the program generates.
     let generated_root = image.file("kit");
     for file in files {
-        run(&[], [QUORATE, "service", init, "--root", &generated_root]).printed();
+        run(&[], [QUORATE, "init-files", init, "--root", &generated_root]).printed();
         let installed = fs::read(image.file(&format!("root/{file}"))).unwrap();
         assert_eq!(installed, fs::read(Path::new(&generated_root).join(file)).unwrap(), "{file}");
     }

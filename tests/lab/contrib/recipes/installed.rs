@@ -168,7 +168,7 @@ fn under_systemd_ping_checks_work_and_command_checks_name_the_drop_in_they_need(
     let checks = "checks: [{name: a, ping: 127.0.0.1, on: alpha},
         {name: b, command: [/usr/lib/nagios/plugins/who], on: alpha}]";
     host.machine.write("opt/new.yaml", &(host.machine.must("cat /opt/cluster.yaml") + checks));
-    let probed = || host.ask("check /opt/new.yaml --now --json");
+    let probed = || host.ask("check test /opt/new.yaml --json");
 
     // Without the systemd drop-in checks.conf, the ping check works, but the command check cannot
     // run. Its error message names the missing drop-in.

@@ -133,7 +133,7 @@ fn create_cluster(machines: &[Machine], addresses: &[String]) {
 /// Installs quorate's service files for `init`, and starts the daemon. The daemon must respond as
 /// soon as the start has returned, even without a majority.
 fn install_and_start(machine: &Machine, init: &str) {
-    machine.must(&format!("quorate service {init} --root /"));
+    machine.must(&format!("quorate init-files {init} --root /"));
     match init {
         "openrc" => {
             machine.must("rc-update add quorate default");

@@ -303,8 +303,8 @@ def switch_master_off(cluster: Cluster, _server: Server) -> None:
 
 
 def send_test_message(cluster: Cluster, server: Server) -> None:
-    done = server.try_asking(f"notify test {CONTACT}")
-    cluster.note(f"quorate notify test {CONTACT}: {done.returncode}, {(done.stdout + done.stderr).strip()}")
+    done = server.try_asking(f"contact test {CONTACT}")
+    cluster.note(f"quorate contact test {CONTACT}: {done.returncode}, {(done.stdout + done.stderr).strip()}")
 
 
 def latent(name: str, program: str, text: str, needs: str | None) -> Fault:

@@ -27,7 +27,7 @@ class Server(Host):
         self.mount_disk()
         shared = [program.parent, STORAGE, f"{self.disk}:/var/lib", f"{logs}:/var/log"]
         super().__init__(name, machine, "runit", {"QUORATE_LAB_DISK": str(system), "PATH": PATH}, shared)
-        self.do(f"ln -sf {program} /usr/local/bin/quorate; quorate service runit --root /")
+        self.do(f"ln -sf {program} /usr/local/bin/quorate; quorate init-files runit --root /")
 
     def mount_disk(self) -> None:
         subprocess.run(["mount", "-o", "loop", self.image, self.disk], check=True)
