@@ -6,6 +6,7 @@
 //! removal. Each step must leave alpha running.
 
 mod host;
+mod old_peers;
 
 use self::host::{Host, NODES, ON_BRAVO};
 use super::eventually;
