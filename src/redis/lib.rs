@@ -18,8 +18,9 @@
 //!    that is 45 s old. A replica below it is outdated.
 //! 6. A dump that may have writes which the primary lacks is kept when a full copy replaces it.
 //!
-//! Nodes may still run the shell script of 1.0.0, so the key, the mark file and the positions must
-//! keep their formats. The C files that the comments cite are those of Redis.
+//! The key and the mark file outlive an upgrade, and nodes of the previous release compare their
+//! positions with ours, so all three must keep their formats. The C files that the comments cite are
+//! those of Redis.
 
 pub mod recipe;
 mod promotion;

@@ -64,7 +64,7 @@ impl RedisSettings {
         {
             return Err(format!(
                 "`cli` in {file} names a wrapper, which quorate cannot use: remove `cli` if `port` \
-                 and `requirepass` suffice to connect, or keep the quorate-redis of 1.0.0"
+                 and `requirepass` suffice to connect"
             ));
         }
 

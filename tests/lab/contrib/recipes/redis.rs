@@ -109,10 +109,10 @@ impl Server {
         fs::write(self.bench.file("settings"), text).unwrap();
     }
 
-    /// Runs `task` through the wrapper, on alpha in term 7, with nothing but quorate in `PATH`.
+    /// Runs `task` on alpha in term 7, with nothing but quorate in `PATH`.
     fn task(&self, task: &str) -> Outcome {
-        let words = format!("{task} {}", self.bench.file("settings").display());
-        self.bench.run("../redis/quorate-redis", &words)
+        let words = format!("redis {task} {}", self.bench.file("settings").display());
+        run(&self.bench.prefix, self.bench.line(QUORATE.as_ref(), &words, 7))
     }
 
     fn ask(&self, command: &str) -> String {
