@@ -253,7 +253,7 @@ impl<'a> Recipe<'a> {
 
     /// Also restores the key after a FLUSHALL or an eviction.
     fn check_writable(&mut self) -> Result<(), String> {
-        // A promotion by the script of 0.11.0 has left no file.
+        // The file is absent if this recipe has not promoted the running server.
         let stored = read_file(&self.mark_file)?.map_or(Ok(()), |mark| self.store_mark(&mark));
 
         match stored.and_then(|()| self.server.ask(EMPTY_WRITE)) {

@@ -13,7 +13,7 @@ from .docker import Compose, ThreeHosts
 from .kubernetes import IMAGE, Kubernetes
 from .site import CRASHING, INCOMPLETE, OUTSIDE, SHARED, TICKS
 
-# The commit of 1.1.0, whose files ran the daemon as root.
+# A commit whose manifest runs the daemon as root, so that root owns the stored state.
 ROOT_RELEASE = "180a3a79"
 
 
@@ -192,7 +192,7 @@ def opened_volume(deployment: Kubernetes) -> None:
 
 
 def volumes_of_root(deployment: Kubernetes) -> None:
-    """Starts a cluster with the manifest of 1.1.0. It gets the present kubernetes.yaml, then the restricted file."""
+    """Starts a cluster that runs as root. It gets the present kubernetes.yaml, then the restricted file."""
     cluster, pods, builder = deployment.cluster, deployment.containers, deployment.site.hosts[0]
     deployment.push(deployment.release)
     cluster.push(builder, "localhost/quorate:latest")
