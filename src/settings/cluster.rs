@@ -48,7 +48,7 @@ use super::masks::{self, refuse_masks};
 use super::names::{of_policy, of_role};
 use super::operators::{self, Operator};
 use super::pending_members::{self, Invite, PendingMembers};
-use super::reader::{Field, Requirement, Respelling, Source, Strictness};
+use super::reader::{Field, Respelling, Source, Strictness};
 use super::suggest::is_same;
 use super::zones::NamedZones;
 use super::{YamlText, names, overrides, service, spelling, timing, yaml, yaml_edit};
@@ -243,9 +243,6 @@ pub struct ClusterDocument {
     /// been lost. The note stays until an operator removes it.
     pub forced: Option<String>,
     pub stopped_services: BTreeSet<String>,
-    /// The key or value in this file that needs the newest release of quorate. `None` if every
-    /// release understands the whole file.
-    pub requirement: Option<Requirement>,
     /// The time zones that the file refers to.
     pub zones: NamedZones,
 }
@@ -378,7 +375,6 @@ fn read<'a>(
         sections,
         forced,
         stopped_services: top.stopped_services,
-        requirement: source.requirement(),
         zones: source.zones.take(),
     };
     Ok((document, source))

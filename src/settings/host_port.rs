@@ -7,7 +7,6 @@ use std::net::Ipv6Addr;
 use super::address::{Address, AddressError};
 use super::error::ConfigError;
 use super::extension::{self, NEEDS_FULL_BUILD};
-use super::keys::Release;
 use super::reader::Field;
 
 /// An arbitrary default port, for cases in which only the host matters.
@@ -46,12 +45,6 @@ impl HostPort {
         Ok(Self { host, port })
     }
 
-    /// Returns whether releases before 0.9 accept `text` as a target. Those releases check a target
-    /// by the same strict rules as a node's address.
-    pub fn is_traditional(text: &str) -> bool {
-        Self::parse_as_node_address(text, ANY_PORT).is_ok()
-    }
-
     /// Parses `text` by the rules for node addresses. `default` is used if `text` has no port.
     fn parse_as_node_address(text: &str, default: Option<u16>) -> Result<Self, String> {
         let complete = match (Address::parse(text), default) {
@@ -71,7 +64,7 @@ impl HostPort {
 
     /// Parses a field that holds `host:port`, or `host` if there is a `default` port.
     pub fn read(field: &Field<'_>, default: Option<u16>) -> Result<Self, ConfigError> {
-        Self::parse(Self::text_of(field)?, default).map_err(|why| {
+        Self::parse(field.text()?, default).map_err(|why| {
             field
                 .problem(format!("{} is not an address: {why}", field.name()))
                 .hint("write host:port, such as \"db.example.net:5432\" or \"[2001:db8::1]:443\"")
@@ -80,23 +73,13 @@ impl HostPort {
 
     /// Parses a field that holds a host name or IP address without a port.
     pub fn host(field: &Field<'_>) -> Result<String, ConfigError> {
-        let text = Self::text_of(field)?;
+        let text = field.text()?;
         // An IPv6 address has several colons, so it can have a port only after a closing bracket.
         let has_port = text.matches(':').count() == 1 || text.contains("]:");
         if !has_port && let Ok(found) = Self::parse(text, ANY_PORT) {
             return Ok(found.host);
         }
         Err(field.invalid("a host", "write a name or an IP address, without a scheme or port"))
-    }
-
-    /// Returns the text of `field`. If releases before 0.9 would reject it as an address, also
-    /// records that the file requires release 0.9.
-    pub fn text_of<'a>(field: &'a Field<'_>) -> Result<&'a str, ConfigError> {
-        let text = field.text()?;
-        if !Self::is_traditional(text) {
-            field.requires(Release::V0_9);
-        }
-        Ok(text)
     }
 }
 

@@ -264,8 +264,6 @@ pub struct Key {
     pub mapping: Option<&'static Mapping>,
     pub default: KeyDefault,
     pub secrecy: Secrecy,
-    /// The first release that supports the key.
-    pub since: Release,
     /// A description of the accepted values for the manual. If it is empty, a description is
     /// generated from the other fields.
     pub(super) format: &'static str,
@@ -384,17 +382,6 @@ pub enum Spelling {
     Pem,
     /// A custom conversion. The function receives the name of the key and the text of the value.
     Own(fn(&str, &str) -> Option<String>),
-}
-
-/// A release of quorate that added keys or values to cluster.yaml. An edit that introduces such a
-/// key or value is rejected while any voter runs an older release.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Release {
-    /// The key or value needs no particular release: every compatible release supports it.
-    Any,
-    V0_8,
-    V0_9,
-    V0_10,
 }
 
 /// The type of a single value.
@@ -541,7 +528,7 @@ enum Parser<T> {
 /// 1. A constant or function for the kind of value, such as `TEXT` or `whole(0, 10)`.
 /// 2. Any refinements, such as `list`, `secrecy` or `parsed_by`.
 /// 3. At most one of `or`, `required` and `or_empty`, which handle a missing key. They change `R`,
-///    so `since` is the only refinement that can follow them.
+///    so no refinement can follow them.
 /// 4. `key`, which adds the name and returns the `Key`. The macro `keys!` makes this call.
 pub struct Type<T, R = Option<T>> {
     key: Key,
@@ -660,7 +647,6 @@ impl<T> Type<T> {
             mapping: None,
             default: KeyDefault::Described("none"),
             secrecy: Secrecy::Plain,
-            since: Release::Any,
             format: "",
             spelling: None,
         };
@@ -754,13 +740,6 @@ impl<T> Type<T> {
 }
 
 impl<T, R> Type<T, R> {
-    /// Marks the key as introduced in `release`. To mark a new value of an existing key, use
-    /// [`Field::requires`].
-    pub const fn since(mut self, release: Release) -> Self {
-        self.key.since = release;
-        self
-    }
-
     /// Completes the declaration with the key's name and its description, `means`.
     pub const fn key(&self, name: &'static str, means: &'static str) -> Key {
         Key { name, means: means.trim_ascii(), ..self.key }

@@ -81,7 +81,6 @@ pub use command::{shell_word, split_words};
 pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
 pub use error::ConfigError;
 pub use kind::{FileKind, kind_of};
-pub use reader::Requirement;
 pub use yaml::syntax_hint;
 pub use yaml_text::YamlText;
 

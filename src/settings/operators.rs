@@ -11,7 +11,7 @@ use quorate_protocol::types::{Hash, NodeId, Pin};
 
 use super::cluster::{FINGERPRINT, NAME, hash};
 use super::error::ConfigError;
-use super::keys::{Mapping, Release, Secrecy, Type, choice, entries, keys, text};
+use super::keys::{Mapping, Secrecy, Type, choice, entries, keys, text};
 use super::password::PasswordHash;
 use super::pending_members::{SECRET_HASH, UNTIL};
 use super::reader::Field;
@@ -66,12 +66,11 @@ keys! {
             .required(HINT),
         /// The hash of the operator's password. The web interface writes this key.
         pub password: Option<PasswordHash> = text("a hash in PHC form", PasswordHash::read)
-            .secrecy(Secrecy::Whole)
-            .since(Release::V0_9),
+            .secrecy(Secrecy::Whole),
         /// The hash of a one-time link for setting the password. `quorate operator password` sets it.
-        pub link: Option<Hash> = SECRET_HASH.since(Release::V0_9),
+        pub link: Option<Hash> = SECRET_HASH,
         /// When that link expires.
-        pub link_until: Option<String> = UNTIL.since(Release::V0_9),
+        pub link_until: Option<String> = UNTIL,
     }
 }
 

@@ -13,7 +13,6 @@ use std::num::NonZeroU32;
 use base64ct::{Base64Unpadded, Encoding};
 
 use super::error::ConfigError;
-use super::keys::Release;
 use super::reader::Field;
 
 pub const DIGEST_BYTES: usize = 32;
@@ -119,10 +118,6 @@ impl PasswordHash {
     /// written the plain password there.
     pub(super) fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let hash = Self(field.as_text().unwrap_or_default().to_owned());
-        let is_argon2 = hash.as_str().starts_with(HashScheme::ARGON2ID.prefix());
-        if is_argon2 {
-            field.requires(Release::V0_10);
-        }
 
         // Accept a valid hash, or the placeholder `REDACTED-…` for the stored hash. In a committed
         // file, also accept an unknown format, which may come from a later release.
@@ -134,7 +129,7 @@ impl PasswordHash {
             return Ok(hash);
         }
 
-        let message = if is_argon2 {
+        let message = if hash.as_str().starts_with(HashScheme::ARGON2ID.prefix()) {
             format!(
                 "an Argon2id hash needs at most m={MEMORY_KIB_MAX},t={PASSES_MAX},p={LANES_MAX}, a \
                  salt of at least {ARGON2_SALT_BYTES_MIN} bytes, and a digest of {DIGEST_BYTES}"

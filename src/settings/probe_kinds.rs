@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::error::ConfigError;
 use super::keys::{
-    COMMAND, Key, Kind, Mapping, Release, Secrecy, Spelling, TEXT, Type, choice, keys, select, text,
+    COMMAND, Key, Kind, Mapping, Secrecy, Spelling, TEXT, Type, choice, keys, select, text,
 };
 use super::reader::{Field, Table};
 
@@ -26,12 +26,10 @@ pub const COMMAND_KEY: Key = COMMAND
 pub const PROCESS_KEY: Key = TEXT
     .format("a name, or a mapping")
     .or_mapping(&PROCESS)
-    .since(Release::V0_8)
     .key("process", "Checks that a process runs on the probing node.")
     .label("Process");
 pub const UNIT_KEY: Key = TEXT
     .format("a name")
-    .since(Release::V0_8)
     .key("unit", "Checks that a service of systemd, OpenRC or runit runs on the probing node.")
     .label("System service")
     .target("Service name");
@@ -118,14 +116,7 @@ pub fn kind_of<'a>(table: &Table<'a>, kinds: &[Kind]) -> Result<(usize, Field<'a
 
 /// Parses the `warning` key of a probe of any kind.
 pub fn warning(table: &Table<'_>) -> Result<Option<WarningIs>, ConfigError> {
-    let Some(field) = table.field(&WARNING[0]) else { return Ok(None) };
-    let meaning = WARNING_IS.parse(&field)?;
-
-    // Releases before 0.10 accept `warning` only for `command` probes, and only as `up` or `down`.
-    if table.field(&COMMAND_KEY).is_none() || meaning == WarningIs::Warning {
-        field.requires(Release::V0_10);
-    }
-    Ok(Some(meaning))
+    table.field(&WARNING[0]).map(|field| WARNING_IS.parse(&field)).transpose()
 }
 
 /// Parses a `command` probe. `field` holds the command, and `table` holds the probe's other keys.

@@ -10,15 +10,15 @@
 //! spelling, the reader records a `Respelling`, so that the value can be rewritten before the file
 //! is stored.
 //!
-//! Besides respellings, the `Source` records which release the file requires, and whether anything
-//! in it was ignored. It learns all this while values are read, so use it in this order:
+//! Besides respellings, the `Source` records whether anything in the file was ignored. It learns
+//! all this while values are read, so use it in this order:
 //!
 //! 1. `Source::read` parses the text, and `Source::respelled` may then normalize the tree.
 //! 2. `Source::table` returns the top-level mapping. It also tells the reader which values are
 //!    secret.
 //! 3. The caller reads all keys.
-//! 4. `requirement`, `is_understood` and `into_respellings` return what was recorded. They cover
-//!    only the values that were read.
+//! 4. `is_understood` and `into_respellings` return what was recorded. They cover only the values
+//!    that were read.
 
 mod table;
 mod values;
@@ -26,7 +26,7 @@ mod values;
 use std::cell::{Cell, RefCell};
 
 use super::error::ConfigError;
-use super::keys::{Mapping, Release, Secrecy};
+use super::keys::{Mapping, Secrecy};
 use super::spans::{Spans, Step};
 use super::yaml::YamlNode;
 use super::yaml_edit::{self, YamlValue};
@@ -63,17 +63,6 @@ impl Respelling {
     }
 }
 
-/// Identifies the key or value in a file that needs the most recent release of quorate. Earlier
-/// releases do not fully understand the file.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Requirement {
-    /// The first release that understands the key or value.
-    pub release: Release,
-    /// The name of the key as error messages show it. For the key `udp` of the check `time`, it is
-    /// "`udp` of `time` in `checks`".
-    pub what: String,
-}
-
 /// A parsed configuration file, together with the facts that are collected while its values are
 /// read.
 pub(super) struct Source<'a> {
@@ -91,8 +80,6 @@ pub(super) struct Source<'a> {
     has_unknown: Cell<bool>,
     /// Replacements for the values whose spelling earlier releases reject.
     respellings: RefCell<Vec<Respelling>>,
-    /// Of the keys and values read so far, the one that needs the most recent release.
-    requirement: RefCell<Option<Requirement>>,
     /// The time zones that the values read so far refer to.
     pub(super) zones: RefCell<NamedZones>,
 }
@@ -116,7 +103,6 @@ impl<'a> Source<'a> {
             top: Cell::new(const { &Mapping::new("", &[]) }),
             has_unknown: Cell::new(false),
             respellings: RefCell::default(),
-            requirement: RefCell::default(),
             zones: RefCell::default(),
         }
     }
@@ -144,12 +130,6 @@ impl<'a> Source<'a> {
     /// put into the tree. Returns `None` if `respelled` changed nothing.
     pub(super) fn usual_text(&self) -> Option<Result<YamlText, ConfigError>> {
         self.usual.as_ref().map(|usual| yaml_edit::rewrite(&self.typed, self.file, usual))
-    }
-
-    /// Returns the newest release that the keys and values read so far require, or `None` if all
-    /// releases understand them.
-    pub(super) fn requirement(&self) -> Option<Requirement> {
-        self.requirement.borrow().clone()
     }
 
     /// Returns whether all keys and values read so far were known. Returns `false` if the reader
@@ -272,36 +252,6 @@ impl<'a> Field<'a> {
             self.source.has_unknown.set(true);
         }
         self.is_committed()
-    }
-
-    /// Records that this value needs `release` or a later one.
-    pub fn requires(&self, release: Release) {
-        let mut newest = self.source.requirement.borrow_mut();
-        let newest_release = newest.as_ref().map_or(Release::Any, |newest| newest.release);
-        if release > newest_release {
-            *newest = Some(Requirement { release, what: self.qualified_name() });
-        }
-    }
-
-    /// Returns the name of this value including its parent keys, such as "`timing.adapt`". Inside a
-    /// named list entry, the name has the form "`udp` of `time` in `checks`", for the key `udp` of
-    /// the check called `time`.
-    fn qualified_name(&self) -> String {
-        let key_name = |step: &Step| match step {
-            Step::Key(name) | Step::Name(name) => Some(name.escape_debug().to_string()),
-            Step::Item(_) => None,
-        };
-        let keys: Vec<_> = self.path.iter().filter_map(key_name).collect();
-
-        // In a path such as `checks[2].udp`, the first two steps lead to a list entry. If that
-        // entry has a `name`, include it in the result.
-        let entry = self.path.get(..2).and_then(|path| self.source.tree().at(path));
-        match entry.and_then(|entry| entry.get("name")) {
-            Some(YamlNode::Text(name)) => {
-                format!("`{}` of `{}` in `{}`", keys[1..].join("."), name.escape_debug(), keys[0])
-            }
-            Some(_) | None => format!("`{}`", keys.join(".")),
-        }
     }
 
     /// Records that this value refers to the time zone `zone`, whose existence is checked later.

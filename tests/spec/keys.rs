@@ -55,9 +55,6 @@ fn parse_file(file: &File, text: &str) -> Result<Parsed, ConfigError> {
                 std::sync::Arc::make_mut(monitoring).config.definitions = Default::default();
             }
 
-            // Leave the field `requirement` out of the comparison. It names the oldest release that
-            // can read the file, so it depends on which keys are spelled out, even if they only
-            // have their default values.
             let ClusterDocument {
                 config, pending, operators, forced, stopped_services, zones, ..
             } = document;

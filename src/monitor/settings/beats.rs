@@ -8,9 +8,7 @@ use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_probe::settings::secret::{SECRET, Secret};
 use quorate_settings::duration::LONGEST;
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{
-    Key, Kind, Release, Spelling, Type, choice, duration, hours, keys, seconds,
-};
+use quorate_settings::keys::{Key, Kind, Spelling, Type, choice, duration, hours, keys, seconds};
 use quorate_settings::reader::{Field, Table};
 
 use super::cron;
@@ -50,10 +48,10 @@ keys! {
         /// The longest time from the reported start of a job to its result. Until then, the job is not
         /// late.
         #[label = "Longest run time"]
-        max_run: Option<Duration> = PERIOD.since(Release::V0_9).without("the grace if that is set, or 1h"),
+        max_run: Option<Duration> = PERIOD.without("the grace if that is set, or 1h"),
         /// What starts a job with a schedule. Schedulers differ on the days when the clocks change.
         #[label = "Scheduler"]
-        scheduler: JobScheduler = SCHEDULER.since(Release::V0_10).or("cron"),
+        scheduler: JobScheduler = SCHEDULER.or("cron"),
         /// The token that a `beat` over HTTP must present.
         #[label = "Token"]
         #[help = "The secret part of the address to which the job reports."]
@@ -117,7 +115,6 @@ fn schedule(
     text: &str,
     scheduler: JobScheduler,
 ) -> Result<(BeatSchedule, Duration), ConfigError> {
-    field.requires(Release::V0_9);
     cron::read(text, scheduler).map_err(|why| {
         let message =
             format!("`beat` is `{}`, which is not a schedule: {why}", text.escape_debug());

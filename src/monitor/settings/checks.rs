@@ -16,8 +16,8 @@ use quorate_protocol::text::{Name, one_line};
 use quorate_settings::address::is_loopback_address;
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
-    entries, hours, keys, millis, seconds, text,
+    Key, Kind, Mapping, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration, entries,
+    hours, keys, millis, seconds, text,
 };
 use quorate_settings::probe_kinds::{self, WARNING, WARNING_IS};
 use quorate_settings::reader::{Field, Table};
@@ -33,7 +33,7 @@ const TEXT_BYTES_MAX: usize = 400;
 
 pub(super) const KEY: Key = entries(&CHECK, CHECKS_MAX).key("checks", "What the nodes monitor.");
 
-pub(super) const DEFAULT_WARNING: Key = WARNING_IS.since(Release::V0_10).or("warning").key(
+pub(super) const DEFAULT_WARNING: Key = WARNING_IS.or("warning").key(
     "warning",
     "What a warning counts as, for every check without a `warning` of its own. With `down`, a slow \
      response or a near expiry is an outage, also in the metrics.",
@@ -83,15 +83,15 @@ keys! {
         /// How urgent an outage of this check is. A warning has at most the severity `warning`.
         #[label = "Severity"]
         #[help = "How urgent an outage is. Default: critical."]
-        severity: Severity = SEVERITY.since(Release::V0_9).or("critical"),
+        severity: Severity = SEVERITY.or("critical"),
         /// What the check watches, or what to do if it fails. Alerts include it; public pages do
         /// not.
         #[label = "Description"]
-        description: Option<String> = text("text of at most 400 bytes", description).since(Release::V0_9),
+        description: Option<String> = text("text of at most 400 bytes", description),
         /// A link to instructions. Alerts include it; public pages do not.
         #[label = "Link to instructions"]
         #[help = "Alerts contain this link. It is not public."]
-        runbook: Option<String> = text("a URL", runbook).spelled(Spelling::Url).since(Release::V0_9),
+        runbook: Option<String> = text("a URL", runbook).spelled(Spelling::Url),
     }
 }
 

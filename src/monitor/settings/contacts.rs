@@ -11,8 +11,8 @@ use quorate_protocol::text::Name;
 use quorate_settings::duration::parse as parse_duration;
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
-    millis, seconds, text,
+    Key, Kind, Mapping, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys, millis,
+    seconds, text,
 };
 use quorate_settings::reader::{Field, Table};
 use quorate_settings::suggest;
@@ -79,7 +79,6 @@ keys! {
         #[label = "Report acknowledgements"]
         #[help = "Default: yes, except for webhooks, programs and Alertmanager."]
         acknowledgements: Option<bool> = SWITCH
-            .since(Release::V0_9)
             .without("`true`, except for `webhook`, `command` and `alertmanager`"),
         /// Another contact, which gets the messages that cannot be delivered to this contact.
         #[label = "Fallback contact"]
@@ -115,7 +114,7 @@ keys! {
 }
 
 const TIME_ZONE: Type<String> =
-    text("a name such as `Europe/Berlin`", zone).spelled(Spelling::Zone).since(Release::V0_9);
+    text("a name such as `Europe/Berlin`", zone).spelled(Spelling::Zone);
 pub(super) const DEFAULT_ZONE: Key =
     TIME_ZONE.without("that of the node that sends, or that runs the command").key(
         "time_zone",
@@ -290,12 +289,9 @@ fn read_policy(
     // - Other providers cannot combine notices, so a nonzero time is an error.
     let combine =
         if is_for_people || keys.combine.is_zero() { None } else { table.find("combine") };
-    if let Some(field) = &combine {
-        if webhook.is_none() {
-            let message = format!("`{}` gets each notice separately and at once", contact.kind);
-            return Err(table.problem(message).hint("remove `combine`"));
-        }
-        field.requires(Release::V0_9);
+    if combine.is_some() && webhook.is_none() {
+        let message = format!("`{}` gets each notice separately and at once", contact.kind);
+        return Err(table.problem(message).hint("remove `combine`"));
     }
 
     if keys.acknowledgements == Some(true) && contact.needs_refresh() {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use quorate_alerting::config::{MAIN_PAGE, PageScope};
 use quorate_protocol::text::Name;
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
+use quorate_settings::keys::{Key, Mapping, Secrecy, entries, keys, text};
 use quorate_settings::names::abridged;
 use quorate_settings::reader::{Field, Table};
 
@@ -22,7 +22,6 @@ pub const PAGES_MAX: usize = 200;
 const RESERVED: [&str; 2] = ["assets", "badge"];
 
 pub(super) const KEY: Key = entries(&PAGE, PAGES_MAX)
-    .since(Release::V0_10)
     .key("pages", "Further public pages, each of which shows only its own groups of checks.");
 
 pub const PAGE: Mapping =

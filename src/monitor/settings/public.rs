@@ -4,7 +4,7 @@ use base64ct::{Base64, Encoding};
 use quorate_probe::settings::url::Url;
 use quorate_protocol::text::Name;
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Key, Mapping, Release, Spelling, Type, keys, mapping, text};
+use quorate_settings::keys::{Key, Mapping, Spelling, Type, keys, mapping, text};
 use quorate_settings::reader::{Field, Table};
 
 use super::NAME;
@@ -29,13 +29,13 @@ keys! {
         pub(super) title: Option<Name> = NAME.without("the word Status, or the groups of the page"),
         /// A paragraph below the title. It keeps its line breaks, and has no markup.
         #[label = "Text"]
-        pub text: String = text("text of at most 2000 bytes", paragraph).since(Release::V0_9).or_empty(),
+        pub text: String = text("text of at most 2000 bytes", paragraph).or_empty(),
         /// Your own site, to which the page links.
         #[label = "Link"]
-        pub link: Option<PublicLink> = text("a URL", link).spelled(Spelling::Url).since(Release::V0_9),
+        pub link: Option<PublicLink> = text("a URL", link).spelled(Spelling::Url),
         /// An image beside the title.
         #[label = "Logo"]
-        pub logo: Option<String> = text("a data URL of an image of at most 48 KiB", logo).since(Release::V0_9),
+        pub logo: Option<String> = text("a data URL of an image of at most 48 KiB", logo),
     }
 }
 

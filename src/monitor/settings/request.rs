@@ -57,7 +57,6 @@ impl HttpReceiver {
 fn receiver(field: &Field<'_>) -> Result<HttpReceiver, ConfigError> {
     let url = Secret::read(field)?;
     if let Secret::Value(text) = &url {
-        Url::note_release(field, text);
         Url::parse(text).map_err(|why| {
             let problem = field.problem(format!("{} is not a valid URL: {why}", field.name()));
             problem.hint("write the whole URL, such as https://ntfy.sh/TOPIC")

@@ -7,7 +7,7 @@ use quorate_alerting::config::MonitorConfig;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
+use quorate_settings::keys::{Key, Mapping, Spelling, TEXT, entries, keys, text};
 use quorate_settings::reader::{Field, Table};
 use quorate_settings::suggest;
 
@@ -24,7 +24,6 @@ pub const SILENCE: Mapping =
         "Each has `monthly`, `weekly` or `daily`, or `from` and `until`. The default zone is UTC.",
     );
 const TITLE: Key = NAME
-    .since(Release::V0_10)
     .key("title", "What the work is. Operators see the title; the public page does not show it.")
     .label("Title");
 const CHECKS: Key = TEXT
@@ -37,7 +36,6 @@ const CHECKS: Key = TEXT
 const GROUP: Key = TEXT
     .format("a group, or a list")
     .list()
-    .since(Release::V0_9)
     .key("group", "The checks of this `group` do not alert during the window.")
     .label("Groups")
     .help("The window also covers checks that join these groups later.");
@@ -49,8 +47,7 @@ keys! {
         #[help = "For example `1,15`, `last` or `second Tue`."]
         #[target = "Days of the month"]
         monthly: Option<WindowTime> =
-            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window))
-                .since(Release::V0_9),
+            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window)),
         /// A window that begins on these days. For a window of several days, also name the last
         /// day: `"Fri 18:00-Mon 08:00"`.
         #[label = "Every week"]
@@ -175,9 +172,6 @@ fn recurring(
 ) -> Result<WindowTime, ConfigError> {
     let recurrence = parse(field.text()?).ok_or_else(|| field.invalid(what, hint))?;
 
-    if !recurrence.is_short() {
-        field.requires(Release::V0_9);
-    }
     field.names_zone(&recurrence.zone);
     Ok(WindowTime::Recurring(recurrence))
 }

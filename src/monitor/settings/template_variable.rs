@@ -4,7 +4,7 @@ use quorate_settings::suggest;
 
 macro_rules! variables {
     ($($name:literal => $variant:ident,)*) => {
-        /// A template variable. The variants after `Text` require release 0.9 or later.
+        /// A template variable.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub enum Variable {
             $($variant,)*

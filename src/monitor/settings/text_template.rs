@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_protocol::text::shortened;
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Release, Type, ValueType};
+use quorate_settings::keys::{Type, ValueType};
 use quorate_settings::reader::Field;
 
 use super::escape::Syntax;
@@ -81,7 +81,7 @@ impl TextTemplate {
     fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let text = field.text()?;
         let template = Self::parse(text).map_err(|why| syntax_error(field, &why))?;
-        template.declare(field, text)?;
+        template.check_repetitions(field)?;
         Ok(template)
     }
 
@@ -135,16 +135,15 @@ impl TextTemplate {
         parser.finish(text)
     }
 
-    /// Records the minimum release of quorate that can parse the template embedded in `field`.
-    /// Rejects a template that inserts the message's subject or text more than `REPETITIONS_MAX`
-    /// times.
-    pub(super) fn declare_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
-        field.as_text().map_or(Ok(()), |text| Self::embedded_in(text).declare(field, text))
+    /// Rejects the template embedded in `field` if it inserts the message's subject or text more
+    /// than `REPETITIONS_MAX` times.
+    pub(super) fn check_embedded_repetitions(field: &Field<'_>) -> Result<(), ConfigError> {
+        field.as_text().map_or(Ok(()), |text| Self::embedded_in(text).check_repetitions(field))
     }
 
-    /// Validates the template in a URL or a header, and then applies `declare_embedded`. Most
-    /// invalid tags are taken as literal text there. An invalid `{{if}}` tag is an error, however,
-    /// because it is unlikely to be meant literally.
+    /// Validates the template in a URL or a header, and then applies `check_embedded_repetitions`.
+    /// Most invalid tags are taken as literal text there. An invalid `{{if}}` tag is an error,
+    /// however, because it is unlikely to be meant literally.
     pub(super) fn check_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
         // Check the syntax only in a new cluster.yaml. One that is already committed must not be
         // rejected, or the node could not load it.
@@ -154,29 +153,12 @@ impl TextTemplate {
         {
             Self::parse(text).map_err(|why| syntax_error(field, &why))?;
         }
-        Self::declare_embedded(field)
+        Self::check_embedded_repetitions(field)
     }
 
-    /// Records the oldest release of quorate that can parse this template. Rejects a template that
-    /// inserts the message's subject or text more than `REPETITIONS_MAX` times. `text` is the
-    /// source of the template.
-    fn declare(&self, field: &Field<'_>, text: &str) -> Result<(), ConfigError> {
-        // Release 0.9 added conditions, the filter `max`, whitespace trimming with `-`, and the
-        // `Variable` variants that are declared after `Variable::Text`.
-        let needs_release_0_9 = |part: &TemplatePart| match part {
-            TemplatePart::Literal(_) => false,
-            TemplatePart::Value(variable, _, limit) => {
-                *variable > Variable::Text
-                    || *limit != UNLIMITED
-                    || text.contains("{{-")
-                    || text.contains("-}}")
-            }
-            TemplatePart::If(_) | TemplatePart::Else(_) | TemplatePart::End => true,
-        };
-        if self.0.iter().any(needs_release_0_9) {
-            field.requires(Release::V0_9);
-        }
-
+    /// Rejects a template that inserts the message's subject or text more than `REPETITIONS_MAX`
+    /// times.
+    fn check_repetitions(&self, field: &Field<'_>) -> Result<(), ConfigError> {
         let is_message = |part: &&TemplatePart| {
             matches!(part, TemplatePart::Value(Variable::Subject | Variable::Text, ..))
         };

@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use quorate_alerting::config::{CheckMode, MonitorConfig};
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Key, Release};
+use quorate_settings::keys::Key;
 use quorate_settings::reader::Table;
 
 use super::{Check, ENTRY_NAME, checks};
 
 pub(super) const KEY: Key = ENTRY_NAME
     .format("the name of a check")
-    .since(Release::V0_10)
     .key(
         "uplink",
         "The check that tests the nodes' own network connection. While it is down and no contact can \

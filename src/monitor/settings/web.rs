@@ -3,15 +3,14 @@
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
+use quorate_settings::keys::{Key, Mapping, Type, count, keys, mapping, text};
 use quorate_settings::reader::{Field, Table};
 
 /// The port that `quorate web enable` configures by default.
 pub const PORT_DEFAULT: u64 = 9943;
 
-const TYPE: Type<WebSettings> = mapping(&KEYS, |field| WebSettings::read(&field.table(&KEYS)?))
-    .without("it is off")
-    .since(Release::V0_9);
+const TYPE: Type<WebSettings> =
+    mapping(&KEYS, |field| WebSettings::read(&field.table(&KEYS)?)).without("it is off");
 pub(super) const KEY: Key = TYPE.key("web", "The web interface. `quorate web enable` sets it.");
 const KEYS: Mapping = Mapping::new("web", &[WebSettings::KEYS]).about("See web.md.");
 

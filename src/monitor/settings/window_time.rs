@@ -120,12 +120,6 @@ impl Recurrence {
         Self::parse(text, Days::of_month, |day| Days::of_week(day).or_else(|| Days::of_month(day)))
     }
 
-    /// Returns whether the window lasts less than 24 hours and has no explicit end day, as in `Fri
-    /// 23:00-01:00`. Releases before 0.9 support a daily or weekly window only if this is true.
-    pub(super) fn is_short(&self) -> bool {
-        self.end_days == Days::ALL && self.from_s != self.until_s
-    }
-
     /// Parses a window, using `read_days` for the days on which it begins and `read_end` for the
     /// optional day on which it ends.
     fn parse(

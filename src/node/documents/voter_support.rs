@@ -1,26 +1,21 @@
-//! Rejects an edit of cluster.yaml that introduces a feature which some voter does not support,
-//! because of its release or its build.
+//! Rejects an edit of cluster.yaml that needs the full build while a voter runs the small build.
 //!
 //! That voter would still store the new cluster.yaml, but could not become master any more (R44).
-//! Each key and value of cluster.yaml declares the [`Release`] that it needs.
 
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::ClusterDocument;
-use quorate_settings::keys::Release;
-use quorate_settings::{Requirement, names};
-use quorate_wire::hello::FeatureLevel;
+use quorate_settings::names;
 
 use crate::core::driver::Driver;
 
 /// Checks that the voters support the edit from `old` to `new`. Only the voters that have connected
-/// since this daemon started are considered, because the releases of the others are unknown.
+/// since this daemon started are considered, because the builds of the others are unknown.
 pub(crate) fn check_edit(driver: &Driver, old: &Document, new: &Document) -> Result<(), String> {
     let old = ClusterDocument::of(old);
     let new = ClusterDocument::of(new);
 
-    check(driver.lowest_known_level(), old, new)?;
     check_builds(&driver.small_peers(), old, new)
 }
 
@@ -51,42 +46,4 @@ pub fn check_builds(
          `quorate node set {first} role=witness`",
         names::listed(&nodes)
     ))
-}
-
-/// Rejects an edit from `old` to `new` that needs a newer release than some voter runs. `level` is
-/// the lowest feature level among the voters.
-pub fn check(
-    level: FeatureLevel,
-    old: &ClusterDocument,
-    new: &ClusterDocument,
-) -> Result<(), String> {
-    if level >= FeatureLevel::CURRENT {
-        return Ok(());
-    }
-
-    // Normally `new` may use only the features that all voters support (`level`). But if `old`
-    // already requires a later release, `new` may use any feature of that release too. That does no
-    // further harm to the older voters, which already cannot become master.
-    let allowed = match &old.requirement {
-        Some(requirement) => level.max(level_of(requirement.release)),
-        None => level,
-    };
-
-    match &new.requirement {
-        Some(Requirement { what, release, .. }) if level_of(*release) > allowed => Err(format!(
-            "a voter's release does not support {what}; upgrade all voters first (quorate doctor \
-             --all shows their releases)"
-        )),
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// Returns the feature level that a voter needs in order to support the features of `release`.
-fn level_of(release: Release) -> FeatureLevel {
-    match release {
-        Release::Any => FeatureLevel::default(),
-        Release::V0_8 => FeatureLevel::SERVICES,
-        Release::V0_9 => FeatureLevel::WARNINGS,
-        Release::V0_10 => FeatureLevel::UPLINK,
-    }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{
-    DURATION, Key, Mapping, Release, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
+    DURATION, Key, Mapping, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
 };
 use quorate_settings::percent;
 use quorate_settings::reader::Field;
@@ -71,7 +71,7 @@ keys! {
         /// A `ping` check sends 20 requests, and warns if a larger share of them is lost.
         #[label = "Warn if packet loss exceeds"]
         #[help = "A percentage, such as 20%. Each probe then sends 20 requests."]
-        pub loss_ppm as "loss": Option<u64> = text("a percentage, such as `20%`", loss).since(Release::V0_10),
+        pub loss_ppm as "loss": Option<u64> = text("a percentage, such as `20%`", loss),
     }
 }
 
@@ -173,9 +173,7 @@ fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
 
         let test = ValueTest::of(&value)?;
         let has_wildcard = pointer.split('/').any(|it| it == "*");
-        if has_wildcard {
-            value.requires(Release::V0_9);
-        } else if test.any {
+        if test.any && !has_wildcard {
             let message = format!("{} has `any`, but no `*`", value.name());
             return Err(value.problem(message).hint("for the items of a list, write `/list/*`"));
         }

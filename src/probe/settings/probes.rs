@@ -12,8 +12,8 @@ use quorate_settings::duration::LONGEST;
 use quorate_settings::error::ConfigError;
 use quorate_settings::host_port::HostPort;
 use quorate_settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
-    column_of, duration, hours, keys, select, text, whole,
+    Key, Kind, Mapping, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice, column_of,
+    duration, hours, keys, select, text, whole,
 };
 use quorate_settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
 use quorate_settings::reader::{Field, Table};
@@ -28,8 +28,6 @@ use super::url::Url;
 
 /// The maximum number of redirects that a probe follows. The Fetch Standard has the same limit.
 pub const REDIRECTS_MAX: u64 = 20;
-/// The maximum number of redirects that releases before 0.9 accept.
-const REDIRECTS_MAX_BEFORE_0_9: u64 = 10;
 
 /// The hint for the URL of a check that has not been given a default scheme.
 const NEEDS_SCHEME: &str = "write one like \"https://shop.example.net/health\"; a check with a \
@@ -193,7 +191,6 @@ const PROBES: &[ProbeKind] = &[
             key: TEXT
                 .format("an address")
                 .spelled(Spelling::Address)
-                .since(Release::V0_9)
                 .key("udp", "Sends `send` in up to three datagrams, and waits for a reply.")
                 .label("UDP")
                 .help("Sends up to three datagrams, and waits for a reply.")
@@ -211,7 +208,6 @@ const PROBES: &[ProbeKind] = &[
             key: TEXT
                 .format("a registered domain")
                 .spelled(Spelling::Host)
-                .since(Release::V0_9)
                 .key("domain", "Looks up the expiry date of a domain at its registry, by RDAP.")
                 .label("Domain expiry")
                 .target("Domain"),
@@ -299,7 +295,7 @@ keys! {
     struct Inversion {
         /// The check is up while its target is known to fail, and down while it works.
         #[label = "Expect the target to fail"]
-        invert: bool = SWITCH.since(Release::V0_9).or("false"),
+        invert: bool = SWITCH.or("false"),
     }
 }
 
@@ -329,14 +325,8 @@ keys! {
         /// The type of the records.
         #[label = "Record type"]
         record as "type": Option<(&'static str, u16)> =
-            Type::choice(&RECORD_NAMES, |field, key| {
-                let index = field.index_in(key.words)?;
-                // The first ten entries of `RECORD_TYPES`, up to CAA, are supported by every
-                // quorate release. The others require release 0.9.
-                field.requires(if index < 10 { Release::Any } else { Release::V0_9 });
-                Ok(RECORD_TYPES[index])
-            })
-            .without("`A`; for an address, PTR"),
+            Type::choice(&RECORD_NAMES, |field, key| Ok(RECORD_TYPES[field.index_in(key.words)?]))
+                .without("`A`; for an address, PTR"),
         /// Records that must be among the answers, or `NXDOMAIN` if the name must not exist.
         #[label = "Expected records"]
         expect: Vec<String> = TEXTS.without("any answer").or_empty(),
@@ -562,12 +552,6 @@ fn http(
 
     let method = method.unwrap_or_else(|| if body.is_some() { "POST" } else { "GET" }.into());
 
-    if redirects.is_some_and(|count| count > REDIRECTS_MAX_BEFORE_0_9)
-        && let Some(field) = table.field(&select(HttpKeys::KEYS, ["redirects"])[0])
-    {
-        field.requires(Release::V0_9);
-    }
-
     let stays_on_host = redirects.is_none()
         && table.field(&expect::KEY).is_none()
         && !Inversion::read(table)?.invert;
@@ -641,8 +625,6 @@ fn dns(field: &Field<'_>, conditions: &mut Expectation) -> Result<ProbeTarget, C
     let mut expected_texts = expect.iter().chain(&conditions.body);
     let expects_nxdomain = expected_texts.any(|it| it.eq_ignore_ascii_case(NXDOMAIN));
     if expects_nxdomain {
-        field.requires(Release::V0_9);
-
         // If `NXDOMAIN` is expected, no other condition on the answer is allowed. `text_count`
         // includes `NXDOMAIN` itself, so it must not exceed 1.
         let text_count = expect.len() + contains.len() + conditions.body.len();

@@ -6,7 +6,7 @@ use quorate_protocol::types::Hash;
 use quorate_settings::error::ConfigError;
 use quorate_settings::host_port::{HostPort, ascii_name};
 use quorate_settings::keys::{
-    Key, Release, SWITCH, Secrecy, Shape, Spelling, Type, choice, keys, select, text,
+    Key, SWITCH, Secrecy, Shape, Spelling, Type, choice, keys, select, text,
 };
 use quorate_settings::reader::{Field, Table};
 
@@ -24,12 +24,11 @@ const RESOLVERS: Type<Vec<SocketAddr>> =
     text("a list of at most 8 IP addresses, with or without a port", resolvers)
         .spelled(Spelling::Address)
         .list();
-pub const DEFAULT_RESOLVERS: Key =
-    RESOLVERS.since(Release::V0_9).without("/etc/hosts and /etc/resolv.conf").key(
-        "resolvers",
-        "The name servers for checks that have no `resolvers` key. Contacts use these servers as \
+pub const DEFAULT_RESOLVERS: Key = RESOLVERS.without("/etc/hosts and /etc/resolv.conf").key(
+    "resolvers",
+    "The name servers for checks that have no `resolvers` key. Contacts use these servers as \
          a fallback.",
-    );
+);
 
 /// The keys for name resolution.
 pub(super) const NETWORK: &[Key] = &select(Transport::KEYS, ["family", "resolvers"]);
@@ -146,7 +145,6 @@ fn proxy(field: &Field<'_>) -> Result<Secret, ConfigError> {
             .hint("write \"http://HOST:PORT\" or \"http://USER:PASSWORD@HOST:PORT\"")
     })?;
 
-    Url::note_release(field, secret.inline().unwrap_or_default());
     Ok(secret)
 }
 
@@ -175,7 +173,7 @@ fn pin(field: &Field<'_>) -> Result<Hash, ConfigError> {
 /// Parses the name that a `dns` check looks up. This may be a host, the root (`.`), a wildcard such
 /// as `*.example.net`, or a name in a reverse zone that contains a `/` (RFC 2317).
 pub(super) fn dns_name(field: &Field<'_>) -> Result<String, ConfigError> {
-    let text = HostPort::text_of(field)?;
+    let text = field.text()?;
     let is_reverse = text.trim_end_matches('.').ends_with(".in-addr.arpa");
     let is_valid_reverse = is_reverse && ascii_name(&text.replace('/', "-")).is_some();
     if text == "." || is_valid_reverse {

@@ -6,7 +6,6 @@ use std::fmt;
 use quorate_settings::address::Address;
 use quorate_settings::error::ConfigError;
 use quorate_settings::host_port::HostPort;
-use quorate_settings::keys::Release;
 use quorate_settings::masks;
 use quorate_settings::reader::Field;
 use url::Host;
@@ -68,22 +67,11 @@ impl Url {
     /// Parses the URL in a field of the configuration.
     pub fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let text = field.text()?;
-        Self::note_release(field, text);
         Self::parse(text).map_err(|why| {
             field
                 .problem(format!("{} is not a valid URL: {why}", field.name()))
                 .hint("write one like \"https://shop.example.net/health\"")
         })
-    }
-
-    /// Marks `field` as requiring quorate 0.9 if earlier releases would reject the URL `text`. They
-    /// reject a URL with credentials, or with a host that would not be valid in a node's address.
-    pub fn note_release(field: &Field<'_>, text: &str) {
-        let (_scheme, rest) = text.trim().split_once("://").unwrap_or_default();
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        if !HostPort::is_traditional(authority) {
-            field.requires(Release::V0_9);
-        }
     }
 
     /// Returns the host, followed by the port unless that is the default port of the scheme.

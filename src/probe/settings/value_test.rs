@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{Mapping, Release, SWITCH, Shape, TEXTS, Type, ValueType, keys, text};
+use quorate_settings::keys::{Mapping, SWITCH, Shape, TEXTS, Type, ValueType, keys, text};
 use quorate_settings::reader::Field;
 use regex_lite::{Regex, RegexBuilder};
 
@@ -16,8 +16,7 @@ const PATTERN_SIZES_KIB: [usize; 5] = [1, 2, 4, 8, 16];
 pub(super) const PATTERNS: Type<Vec<Pattern>> =
     text("a regular expression, or a list of at most 8", patterns)
         .value(ValueType::Verbatim)
-        .shape(Shape::OneOrMore)
-        .since(Release::V0_9);
+        .shape(Shape::OneOrMore);
 const VALUES: Type<Vec<String>> = Type::new(ValueType::Scalar, values).shape(Shape::OneOrMore);
 const NUMBER: Type<f64> = Type::new(ValueType::Scalar, number);
 const MAPPING: Mapping = Mapping::new("expect.json", &[ValueTest::KEYS]).or_only("is");
@@ -47,7 +46,7 @@ keys! {
         /// Whether it is present and not null.
         pub exists: Option<bool> = SWITCH,
         /// A value that is missing or null meets the conditions.
-        pub optional: bool = SWITCH.since(Release::V0_10).or("false"),
+        pub optional: bool = SWITCH.or("false"),
         /// The conditions on the number of its items, keys or characters.
         pub length: Option<Box<ValueTest>> =
             Type::new(ValueType::Scalar, |field| ValueTest::of(field).map(Box::new)),
@@ -59,9 +58,6 @@ keys! {
 impl ValueTest {
     /// Reads a value, a list of values, or a mapping of conditions.
     pub(super) fn of(field: &Field<'_>) -> Result<Self, ConfigError> {
-        if field.is_mapping() || field.is_list() {
-            field.requires(Release::V0_9);
-        }
         let test = Self::read(&field.table(&MAPPING)?)?;
 
         let name = field.name();

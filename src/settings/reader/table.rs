@@ -1,8 +1,7 @@
 //! Reads a `Field` as a mapping with declared keys, and reports keys that are unknown or missing.
 //!
 //! `Field::table` checks the names of the keys. Their values are checked only when the caller reads
-//! them. `Table::field`, `required`, `list` and `visit` also record which release a key requires,
-//! but `Table::find` does not.
+//! them.
 
 use quorate_system::installation::with_paths;
 
@@ -186,9 +185,9 @@ impl<'a> Table<'a> {
         Field { source: self.field.source, tree, path }
     }
 
-    /// Returns the value of `key` if it is set, and records which release the key requires.
+    /// Returns the value of `key` if it is set.
     pub fn field(&self, key: &Key) -> Option<Field<'a>> {
-        self.lookup(key.name).inspect(|field| field.requires(key.since))
+        self.lookup(key.name)
     }
 
     /// Returns the value of a required key, or an error if the key is missing.
@@ -210,10 +209,7 @@ impl<'a> Table<'a> {
         read: &mut dyn FnMut(&Field<'_>) -> Result<(), ConfigError>,
     ) -> Result<(), ConfigError> {
         match (self.lookup(name), declared.default) {
-            (Some(field), _) => {
-                field.requires(declared.since);
-                read(&field)
-            }
+            (Some(field), _) => read(&field),
             (None, KeyDefault::Value(value)) => read(&self.child(name, &YamlNode::literal(value))),
             (None, KeyDefault::Required(hint)) => Err(self.missing(name, hint)),
             (None, KeyDefault::Described(_)) => Ok(()),

@@ -1,13 +1,11 @@
 //! Tests of password hashes, of the rules for new passwords, and of which edits require the
 //! password to be entered again.
 
-use quorate_node::documents::voter_support;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::password::{HashScheme, PasswordHash};
 use quorate_web::grants::first_grant;
 use quorate_web::password::strength::weakness;
 use quorate_web::password::{hashed, verify};
-use quorate_wire::hello::FeatureLevel;
 
 /// A test vector from src/test.c of the Argon2 reference implementation: the hash of `password`
 /// with the salt `somesalt`.
@@ -38,21 +36,13 @@ fn stored(hash: &str) -> Option<PasswordHash> {
 }
 
 #[test]
-fn argon2id_matches_the_reference_vector_and_needs_support_from_all_voters() {
+fn argon2id_matches_the_reference_vector() {
     let scheme = HashScheme::Argon2id { memory_kib: 256, passes: 2, lanes: 2 };
     assert_eq!(hashed(scheme, "password", b"somesalt").unwrap().as_str(), VECTOR);
     assert!(verify(stored(VECTOR).as_ref(), "password", &[]).unwrap());
     assert!(!verify(stored(VECTOR).as_ref(), "Password", &[]).unwrap());
     let operators = ClusterDocument::committed(&document(VECTOR)).unwrap().operators;
     assert!(!verify(None, "password", &operators).unwrap());
-
-    // An edit that adds an Argon2id hash, here in place of a placeholder, must be refused while
-    // some voter runs a release without Argon2id. The feature level `WARNINGS` stands for such a
-    // release.
-    let old = document("REDACTED-1");
-    let new = document(VECTOR);
-    let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
-    voter_support::check(FeatureLevel::WARNINGS, &old, &new).unwrap_err();
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(super) const PROVIDERS: &[Provider] = &[
         "command",
         "Runs a program that node.yaml allows.",
         COMMAND.secrecy(Secrecy::Arguments).parsed_by(|field| {
-            field.one_or_more().iter().try_for_each(TextTemplate::declare_embedded)?;
+            field.one_or_more().iter().try_for_each(TextTemplate::check_embedded_repetitions)?;
             COMMAND.parse(field).map(ContactChannel::Command)
         }),
     )

@@ -3,7 +3,7 @@
 //! The workflow accepts a message of at most 28 KB that contains an Adaptive Card.
 
 use quorate_alerting::message::SendFailure;
-use quorate_settings::keys::{Release, Secrecy};
+use quorate_settings::keys::Secrecy;
 use serde_json::{Value, json};
 
 use super::{ChatMessage, ChatProvider, ContactChannel, MessageColor, Provider, TEXT_BYTES_MAX};
@@ -14,7 +14,6 @@ pub(super) const PROVIDER: Provider = Provider::new(
     "Posts a card to a workflow of Microsoft Teams.",
     SECRET_URL
         .secrecy(Secrecy::UrlPath)
-        .since(Release::V0_9)
         .parsed_by(|field| SECRET_URL.parse(field).map(Teams).map(ContactChannel::chat)),
 )
 .label("Microsoft Teams")

@@ -4,9 +4,7 @@ use quorate_probe::settings::headers::HEADERS;
 use quorate_probe::settings::secret::{Login, SECRET, Secret};
 use quorate_probe::settings::url::Url;
 use quorate_settings::error::ConfigError;
-use quorate_settings::keys::{
-    Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
-};
+use quorate_settings::keys::{Mapping, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of};
 use quorate_settings::reader::Field;
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
@@ -64,7 +62,7 @@ keys! {
         expect: Option<String> = TEXT.without("any response with status 2xx"),
         /// Text that the response must not contain.
         #[label = "The response must not contain"]
-        absent: Option<String> = TEXT.since(Release::V0_10),
+        absent: Option<String> = TEXT,
         /// The key for a Standard Webhooks signature: `whsec_` and Base64.
         #[label = "Signing key"]
         secret: Option<Secret> = SECRET,
@@ -72,7 +70,6 @@ keys! {
         #[label = "Request for a recovery"]
         recovery: Option<RecoveryKeys> =
             mapping(&RECOVERY, |field| RecoveryKeys::read(&field.table(&RECOVERY)?))
-                .since(Release::V0_9)
                 .without("the same request"),
     }
 }

@@ -12,7 +12,6 @@ use quorate_protocol::types::NodeId;
 use quorate_settings::cluster;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::yaml_edit::{self, YamlEdit};
-use quorate_wire::hello::FeatureLevel;
 
 use super::{SHOP, assert_refused, refusal};
 
@@ -395,33 +394,6 @@ pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
 }
 
 #[test]
-fn new_window_forms_and_check_keys_are_rejected_while_a_voter_cannot_parse_them() {
-    // Validates an edit that adds a check and a maintenance window while a voter runs an older
-    // release.
-    let edit = |check: &str, window: &str| {
-        let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
-        check_level(FeatureLevel::SERVICES, SHOP, &format!("{SHOP}{lines}"))
-    };
-    let group = "group: web";
-    let short = "weekly: Fri 23:00-01:00";
-
-    edit(group, short).unwrap();
-
-    for window in [
-        "weekly: Fri 18:00-Mon 08:00",
-        "daily: 18:00-18:00",
-        "monthly: 1 01:00-02:00",
-        "daily: 01:00-02:00, group: web",
-    ] {
-        assert!(edit(group, window).unwrap_err().contains("upgrade all voters"), "{window}");
-    }
-
-    for key in ["severity: info", "description: The gateway", "runbook: 'https://a.test/#b'"] {
-        assert!(edit(key, short).unwrap_err().contains("upgrade all voters"), "{key}");
-    }
-}
-
-#[test]
 fn a_process_or_unit_target_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
     for (keys, expected) in [
         ("unit: --all", "not the name of a unit"),
@@ -436,26 +408,6 @@ fn a_process_or_unit_target_cannot_be_an_option_a_pattern_or_an_arbitrary_file()
         let problem = cluster::parse(&text, "f").unwrap_err().to_string();
         assert!(problem.contains(expected), "{problem}");
     }
-}
-
-#[test]
-fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
-    let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
-    let older = FeatureLevel::RECORDS;
-
-    for keys in ["process: web", "unit: web"] {
-        let refusal = check_level(older, SHOP, &with(keys)).unwrap_err();
-        let kind = keys.split_once(':').unwrap().0;
-        let expected = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
-        assert!(refusal.contains(&expected), "{refusal}");
-
-        check_level(FeatureLevel::CURRENT, SHOP, &with(keys)).unwrap();
-        // If cluster.yaml already has a `process` or `unit` check, the edit is allowed even with
-        // older voters. Only the edit that introduces the first such check is rejected.
-        check_level(older, &with("unit: db"), &with(keys)).unwrap();
-    }
-
-    check_level(older, SHOP, &with("ping: web")).unwrap();
 }
 
 #[test]
@@ -479,32 +431,6 @@ fn the_public_page_accepts_only_an_embedded_logo_an_http_link_and_a_short_text()
         let text = format!("{SHOP}{}\n", public(keys));
         let problem = cluster::usual_spelling(&text, "cluster.yaml").unwrap_err().to_string();
         assert!(problem.contains(expected), "{problem}");
-    }
-}
-
-#[test]
-fn check_features_that_an_older_voter_would_misread_are_rejected() {
-    let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
-    let older = FeatureLevel::SERVICES;
-
-    for keys in [
-        "udp: 'a:1', send: a",
-        "domain: a.test",
-        "ping: a, invert: true",
-        "tcp: 'a:1', expect: {matches: a}",
-        "http: 'http://a', expect: {json: {/a: [1, 2]}}",
-        "http: 'http://a', expect: {json: {/a: {below: 1}}}",
-        "http: 'http://a', expect: {json: {/*/a: 1}}",
-        "dns: {name: a, expect: NXDOMAIN}",
-        "beat: '@daily'",
-        "beat: 1h, max_run: 5m",
-    ] {
-        check_level(older, &with("unit: db"), &with(keys)).expect_err(keys);
-        check_level(FeatureLevel::WARNINGS, SHOP, &with(keys)).unwrap();
-    }
-
-    for keys in ["http: 'http://a', expect: {json: {/a: 1}}", "beat: 1h, grace: 1m", "unit: db"] {
-        check_level(older, SHOP, &with(keys)).unwrap();
     }
 }
 
@@ -575,36 +501,21 @@ fn all_checks_depend_on_the_uplink_except_its_own_dependencies_and_local_targets
     assert_eq!(behind.map(|(name, _)| &**name).collect::<Vec<_>>(), ["job", "site"]);
 
     // The value of `uplink` is rejected if it is a `beat` check (`job`), an unknown check (`nett`)
-    // or a list. A valid value is rejected too if a voter's release is too old for the key.
+    // or a list.
     let with = |name| format!("{SHOP}{checks}uplink: {name}\n");
     for name in ["job", "nett", "[net, site]"] {
         assert!(cluster::parse(&with(name), "").is_err(), "{name}");
     }
-    check_level(FeatureLevel::WARNINGS, SHOP, &with("net")).unwrap_err();
 }
 
 #[test]
-fn every_kind_of_check_accepts_the_warning_key_once_all_voters_support_it() {
-    let older = FeatureLevel::WARNINGS;
+fn every_kind_of_check_accepts_the_warning_key() {
     let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
-    // Voters with an older release support the key `warning` only on a `command` check.
-    check_level(older, SHOP, &with("command: [/bin/true]")).unwrap();
-
     let targets = "http: 'http://a'; tcp: 'a:1'; udp: 'a:1', send: b; tls: a; ping: a; dns: a; \
-                   domain: a.org; process: a; unit: a; beat: 1h";
+                   domain: a.org; process: a; unit: a; beat: 1h; command: [/bin/true]";
     for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
         cluster::parse(&text, "").unwrap();
-        check_level(older, SHOP, &text).expect_err(&text);
-        check_level(FeatureLevel::CURRENT, SHOP, &text).unwrap();
     }
-}
-
-/// Returns an error if the edit of cluster.yaml from `old` to `new` needs a feature that the voters
-/// lack. `level` is the feature level that the voters support.
-fn check_level(level: FeatureLevel, old: &str, new: &str) -> Result<(), String> {
-    let old = ClusterDocument::committed(old).unwrap();
-    let new = ClusterDocument::committed(new).unwrap();
-    voter_support::check(level, &old, &new)
 }
 
 /// Returns an error if the edit of cluster.yaml from `old` to `new` is not allowed while the nodes
