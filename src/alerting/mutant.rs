@@ -91,9 +91,6 @@ pub enum MonitorRule {
     Standby,
     /// M8: a change of master is reported if cluster.yaml asks for it.
     Failovers,
-    /// M9: no incident about the cluster itself is opened while a voter is known to run a release
-    /// that does not support them.
-    UpgradeFirst,
     /// M10: voters that have no master send an alert about the lost quorum.
     NoQuorum,
     /// M10: the voters on one side of a network partition send only one quorum alert between them.
@@ -159,8 +156,6 @@ pub enum MonitorRule {
     RoomForOutages,
     /// M20: alerts about warnings do not count against the hourly limit on alerts about outages.
     MessagesForOutages,
-    /// M21: a warning counts as an outage until all voters run a release that supports warnings.
-    WarningsAfterUpgrade,
     /// M22: an incident that begins during planned work is marked as planned.
     PlannedIncident,
     /// M22: an incident stops counting as planned if it outlasts the planned work.

@@ -38,8 +38,7 @@
 //! | `beat_log` | the last log line | `RunProgress::record` | the next start |
 //!
 //! The last two are rate-limited copies of `RunProgress`, and may lag behind it. All six are also
-//! reset if the check is paused, or is changed to probe a target. `beat_bound` is also discarded
-//! if a voter runs a release that does not maintain it.
+//! reset if the check is paused, or is changed to probe a target.
 //!
 //! `state.is_failing` and `state.state` are only read here. The module `incidents` sets them from
 //! the verdict, so they show the result of the previous evaluation.
@@ -91,9 +90,6 @@ pub(crate) struct Beats {
     /// Whether this node saw no master for a while before it took over, for example after a restart
     /// of all nodes.
     follows_vacancy: bool,
-    /// Whether all voters run a release that supports [`SubjectState::beat_bound`], the latest time
-    /// at which a job may have sent an unrecorded heartbeat.
-    knows_bounds: bool,
 }
 
 impl Beats {
@@ -104,22 +100,16 @@ impl Beats {
             waits: BTreeMap::new(),
             runs: BTreeMap::new(),
             follows_vacancy: false,
-            knows_bounds: true,
         }
     }
 
-    /// Copies two facts from `roster`:
-    /// - `follows_vacancy`: whether the cluster had no master for a long time before this node took
-    ///   over.
-    /// - `knows_bounds`: whether all voters run a release that supports the record's `beat_bound`
-    ///   field.
+    /// Notes whether the cluster had no master for a long time before this node took over.
     pub(crate) fn observe(&mut self, roster: &Roster) {
         // Find out how long the cluster had no master before this takeover. If this process has
         // seen no earlier master, the start of that gap is unknown, and the gap counts as long.
         let (from, until) = roster.vacancy(self.took_over.local);
         let is_long_gap = from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
         self.follows_vacancy = roster.has_lease_owner() && is_long_gap;
-        self.knows_bounds = !roster.unsupported.beat_bounds;
     }
 
     /// Returns the verdict on a beat check. Also updates the job's progress and `beat_bound` in
@@ -456,12 +446,7 @@ impl Beats {
     /// bound.
     fn update_beat_bound(&self, state: &mut SubjectState, unrecorded_until: WallTime) {
         let took_over = self.took_over.wall;
-        if !self.knows_bounds {
-            // Some voter runs an older release that does not know `beat_bound`. That voter may have
-            // been master since the field was set, and would not have cleared it when a beat
-            // arrived. The value may therefore be stale, so discard it.
-            state.beat_bound = None;
-        } else if took_over < unrecorded_until && keeps(MonitorRule::BeatBound) {
+        if took_over < unrecorded_until && keeps(MonitorRule::BeatBound) {
             // No earlier master can have received a beat after this takeover, so store the takeover
             // time as the bound. Keep an existing bound, though. Otherwise each failover would
             // extend the wait for the next beat.

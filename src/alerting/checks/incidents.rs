@@ -220,19 +220,19 @@ impl IncidentTracker {
     ) {
         self.drop_unmonitored(record, config, now.wall);
 
-        // As long as any voter runs a release without support for warnings, they count as outages
-        // (M21).
-        record.warnings_are_outages = roster.unsupported.warnings && !config.checks.is_empty();
-
         // Find the nodes whose votes do not count: those that have never reached a target, and
         // those whose own network is down.
         let outsiders = &reach::record_reached_targets(record, config, reports, now);
+
+        // A target that causes a warning is still up (M19).
+        let warning_is =
+            if keeps(MonitorRule::WarningIsUp) { ProbeOutcome::Up } else { ProbeOutcome::Down };
         let evidence = Evidence {
             config,
             reports,
             isolated: &[],
             outsiders,
-            warning_is: vote_of_warning(record),
+            warning_is,
             took_over: self.took_over,
             now: now.local,
         };
@@ -586,15 +586,4 @@ fn shown_state(voted: CheckState, state: &SubjectState, outage: &OutageVote<'_>)
     // There is no warning to show. If `voted` is still `Warning`, it is left over from the previous
     // state, so show `Up` instead.
     if voted == CheckState::Warning { CheckState::Up } else { voted }
-}
-
-/// Returns whether a node's warning counts as `Up` or as `Down` in the vote on an outage. It counts
-/// as `Down` while a voter runs a release that does not support warnings (M19, M21).
-fn vote_of_warning(record: &Record) -> ProbeOutcome {
-    let awaits_upgrade = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade);
-    if awaits_upgrade || !keeps(MonitorRule::WarningIsUp) {
-        ProbeOutcome::Down
-    } else {
-        ProbeOutcome::Up
-    }
 }

@@ -214,7 +214,7 @@ pub(crate) struct Evidence<'a> {
     /// For each check, the nodes that have never reached its target and therefore have no vote
     /// (M27).
     pub(crate) outsiders: &'a BTreeMap<Name, Vec<Name>>,
-    /// Whether a warning counts as `Up` or as `Down` in this vote (M19, M21).
+    /// Whether a warning counts as `Up` or as `Down` in this vote (M19).
     pub(crate) warning_is: ProbeOutcome,
     /// When this node became master.
     pub(crate) took_over: LocalTime,

@@ -161,11 +161,8 @@ impl WarningTracker {
         // - A node that has never reached the target is about to probe it again. If that probe
         //   succeeds, the node gains a vote, so wait for the result (M27).
         // - A dependency is down (M5).
-        // - A voter runs a release without support for warnings, so they are reported as outages
-        //   instead (M21).
         let awaits_node = reach::awaits_outsider(evidence, name, check, context.outage_decided);
-        let are_warnings_outages = evidence.warning_is == ProbeOutcome::Down;
-        let is_held = awaits_node || context.is_blocked || are_warnings_outages;
+        let is_held = awaits_node || context.is_blocked;
 
         // In this tally, `Up` means "no warning" and `Down` means "warning".
         let is_voted = if was_raised && !was_partial {

@@ -43,7 +43,6 @@ pub struct ClusterSample {
     pub unwritable_voter: Option<Name>,
     /// If this node is the master, the data that it is known to have lacked at its start.
     pub loss: Option<KnownLoss>,
-    pub unsupported: UnsupportedFeatures,
     /// Whether this node has learned that it was removed from the cluster.
     pub is_removed: bool,
     /// The former masters that have not cleaned up, and may therefore still hold resources such as
@@ -53,17 +52,6 @@ pub struct ClusterSample {
     pub awaited: Vec<Name>,
     /// The members that run the small build of quorate, which cannot send alerts.
     pub small: Vec<Name>,
-}
-
-/// The features that the release of some voter lacks, according to that voter's hello. A voter that
-/// has not connected since this daemon started lacks none (M9).
-#[derive(Clone, Copy, Debug, Default)]
-pub struct UnsupportedFeatures {
-    /// Incidents about the nodes and the quorum.
-    pub cluster_incidents: bool,
-    pub warnings: bool,
-    /// `beat_bound`, the recorded upper bound on the time of a job's last heartbeat (M29).
-    pub beat_bounds: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -153,7 +141,6 @@ pub struct Roster {
     pub voters: Vec<KnownVoter>,
     pub(crate) master: Option<Name>,
     pub(crate) loss: Option<KnownLoss>,
-    pub(crate) unsupported: UnsupportedFeatures,
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
     pub(crate) awaited: Vec<Name>,
@@ -195,7 +182,6 @@ impl Roster {
         self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
         self.master = sample.master;
         self.loss = sample.loss;
-        self.unsupported = sample.unsupported;
         self.is_removed = sample.is_removed;
         self.holders = sample.holders;
         self.awaited = sample.awaited;

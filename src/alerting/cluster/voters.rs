@@ -1,5 +1,5 @@
 //! Opens and ends incidents about unreachable voters and changes of master, and records the periods
-//! without a master, which are called *vacancies* (M8, M9).
+//! without a master, which are called *vacancies* (M8).
 //!
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
@@ -85,11 +85,7 @@ impl VoterTracker {
                 if watch.is_active { BlackoutCheck::Pending } else { BlackoutCheck::Done };
         }
 
-        // An old voter that became master would drop the incidents about the cluster itself (M9).
-        let has_old_voter =
-            self.roster.unsupported.cluster_incidents && keeps(MonitorRule::UpgradeFirst);
-        watch.is_active =
-            !has_old_voter && (config.watch.covers_cluster() || config.watch.checks.is_some());
+        watch.is_active = config.watch.covers_cluster() || config.watch.checks.is_some();
 
         self.note_vacancy(record, config, now);
         self.note_stops(&mut record.watch, config, now);

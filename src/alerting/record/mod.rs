@@ -89,10 +89,6 @@ pub struct Record {
     /// The sequence number of the last job start or job result that alerting has processed (R130).
     #[serde(skip_serializing_if = "is_default")]
     pub job_changes: u64,
-    /// Whether warnings count as outages, because a voter was last seen running a release that does
-    /// not support warnings (M21).
-    #[serde(skip_serializing_if = "is_default")]
-    pub warnings_are_outages: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

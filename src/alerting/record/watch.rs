@@ -8,12 +8,12 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use serde::{Deserialize, Serialize};
 
-/// The state needed to monitor the cluster itself. Releases before 0.7 discard it.
+/// The state needed to monitor the cluster itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WatchRecord {
-    /// Whether incidents about the cluster itself are enabled. They are disabled while the master
-    /// knows of a voter whose release does not support them (M9).
+    /// Whether incidents about the cluster itself are enabled. Only a master sets this field, so it
+    /// is false in a cluster that has never had one.
     pub is_active: bool,
     /// The unreachable voters that were shut down cleanly, with the time of each shutdown.
     pub stopped: BTreeMap<Name, WallTime>,

@@ -233,7 +233,7 @@ impl QuorumWatch {
         // handed it over to a master.
         self.memory.open.take_if(|own| is_adopted(record, &own.incident));
 
-        // `is_active` is not set while a voter is known to lack support for such incidents (M9).
+        // `is_active` is not set in a new cluster that still waits for its first master.
         if !record.watch.is_active {
             return;
         }

@@ -558,17 +558,13 @@ impl WatchedWorld {
 
 /// M29
 #[test]
-fn only_the_first_restart_extends_a_heartbeat_deadline_if_all_voters_are_upgraded() {
+fn only_the_first_restart_extends_a_heartbeat_deadline() {
     shows(&[MonitorRule::BeatBound], || {
-        for (is_outdated, state) in [(false, CheckState::Down), (true, CheckState::Unknown)] {
-            let mut world = watched_job();
-            // The cluster restarts three times, 40 s apart, and the job's heartbeat is due within
-            // 100 s. Normally only the first restart extends that deadline. If a voter runs an
-            // older release, every restart does, so the check never goes down.
-            world.watchers[2].is_outdated = is_outdated;
-            (0..3).for_each(|_| world.restart_all_and_run_for(40));
-            assert_eq!(world.state(0), state);
-        }
+        let mut world = watched_job();
+        // The cluster restarts three times, 40 s apart, and the job's heartbeat is due within
+        // 100 s.
+        (0..3).for_each(|_| world.restart_all_and_run_for(40));
+        assert_eq!(world.state(0), CheckState::Down);
     });
 }
 

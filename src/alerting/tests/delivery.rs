@@ -115,13 +115,13 @@ fn a_voter_that_the_master_reaches_only_through_a_peer_can_send_alerts() {
 
 /// N8
 #[test]
-fn a_voter_that_is_down_or_runs_an_old_release_is_skipped_as_sender() {
+fn a_voter_that_is_down_or_claims_no_attempt_is_skipped_as_sender() {
     shows(&[MonitorRule::LostSender], || {
         // Stop node 2 at different moments of the delivery.
         for seconds in 0..12 {
             let mut world = settled(4, config(4, 1, 1));
             world.machines[0].sender.route = Route::Missing;
-            world.machines[1].sender.is_old = true;
+            world.machines[1].sender.ignores_attempts = true;
 
             fail_and_await_attempt(&mut world);
             world.run_for(seconds);

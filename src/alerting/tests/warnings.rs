@@ -273,32 +273,14 @@ fn a_warning_keeps_its_severity_and_its_key_through_a_rename() {
 
 /// M21
 #[test]
-fn a_warning_counts_as_an_outage_until_all_voters_are_upgraded() {
-    shows(&[MonitorRule::WarningsAfterUpgrade], || {
-        let mut world = settled(3, config(3, 1, 1));
-        world.learn_releases(false);
-        world.warns_for(0, 20);
-        world.elect(1);
-        world.learn_releases(false);
-        world.run_for(20);
-        assert_eq!(world.changes(), ["down critical: up to down"]);
-
-        world.learn_releases(true);
-        world.run_for(20);
-        assert_eq!((world.state(0), world.changes().len()), (CheckState::Warning, 2));
-    });
-}
-
-/// M21
-#[test]
-fn a_warning_is_serialized_so_that_an_earlier_release_reads_it_as_a_failure() {
+fn a_warning_is_serialized_as_a_failure_with_a_flag() {
     let warning = ProbeResult::new(ProbeOutcome::Warning, "slow");
     let sent = serde_json::to_string(&warning).unwrap();
     assert_eq!(sent, r#"{"outcome":"down","reason":"slow","latency_us":0,"is_warning":true}"#);
     assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), warning);
 
-    let earlier = r#"{"outcome":"down","reason":"slow","latency_us":0}"#;
-    assert_eq!(serde_json::from_str::<ProbeResult>(earlier).unwrap().outcome, ProbeOutcome::Down);
+    let failure = r#"{"outcome":"down","reason":"slow","latency_us":0}"#;
+    assert_eq!(serde_json::from_str::<ProbeResult>(failure).unwrap().outcome, ProbeOutcome::Down);
 }
 
 /// M22

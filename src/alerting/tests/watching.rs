@@ -926,25 +926,7 @@ fn nothing_is_reported_or_recorded_if_watching_is_turned_off() {
     assert_eq!(*world.committed, Default::default());
 }
 
-/// M9
-#[test]
-fn self_monitoring_waits_for_a_voter_that_has_said_it_is_old() {
-    shows(&[MonitorRule::UpgradeFirst], || {
-        let mut world = WatchedWorld::new(config(3, 0));
-        world.watchers[2].is_outdated = true;
-        world.run_for(10);
-        world.crash(2);
-        assert_eq!(world.notices_during(100), NOTHING);
-
-        world.watchers[2].is_outdated = false;
-        world.start(2);
-        world.run_for(10);
-        world.crash(2);
-        assert_eq!(world.notices_during(40), ["node n2 down"]);
-    });
-}
-
-/// M9
+/// M8, M10
 #[test]
 fn a_voter_that_was_never_heard_is_reported_and_so_is_the_lost_quorum() {
     let mut world = WatchedWorld::new(config(3, 0));

@@ -36,7 +36,7 @@ use quorate_alerting::coordinator::Coordinator;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::sending::dispatch::PermitRequest;
 use quorate_alerting::time::Now;
-use quorate_node::core::driver::{CachedRecord, Driver};
+use quorate_node::core::driver::CachedRecord;
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{ClientReply, ClientRequest, EditOutcome};
 use quorate_protocol::jobs::{JOB_RECORD, JobRecord};
@@ -45,7 +45,6 @@ use quorate_protocol::time::LocalTime;
 use quorate_protocol::types::Term;
 use quorate_system::thread::lock;
 use quorate_wire::attachment;
-use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::committed::CommittedState;
 use crate::daemon::link::{LinkAnswer, PeriodicSend};
@@ -64,12 +63,6 @@ const STEP_INTERVAL: Duration = Duration::from_secs(1);
 /// rewrites the state file. The master pauses between commits to stay near this rate, even if
 /// checks change constantly. The pauses also leave time to commit edits of cluster.yaml.
 const WRITTEN_BYTES_PER_MS: usize = 500;
-/// The average network traffic that commits may cause, in bytes per millisecond. The master pauses
-/// between commits to stay near this rate.
-///
-/// Only the traffic to members older than release 0.7 is counted. They get all of cluster.yaml and
-/// the incident record with each commit, whereas newer members get a small patch.
-const SENT_BYTES_PER_MS: usize = 200;
 const COMMIT_PAUSE_MIN: Duration = Duration::from_millis(100);
 const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How often the outcome of a pending commit is polled.
@@ -260,8 +253,7 @@ impl MonitorMastership {
         // `commit_pause` after a commit. An evaluation alone is cheaper, so wait only a quarter of
         // that. If this evaluation leads to a commit, `collect_proposal` extends the wait to the
         // full pause.
-        self.earliest_step =
-            now.local.after(commit_pause(&self.monitor.driver, &committed.document) / 4);
+        self.earliest_step = now.local.after(commit_pause(&committed.document) / 4);
         self.next_step = now.local.after(STEP_INTERVAL).max(self.earliest_step);
 
         let Some(record) = self.coordinator.propose(now) else {
@@ -336,8 +328,7 @@ impl MonitorMastership {
         }
 
         self.proposal = None;
-        self.earliest_step =
-            now.local.after(commit_pause(&self.monitor.driver, &committed.document));
+        self.earliest_step = now.local.after(commit_pause(&committed.document));
         self.request_step();
         true
     }
@@ -368,14 +359,10 @@ impl MonitorMastership {
 }
 
 /// Returns how long the master should pause after committing `document`. The pause limits the
-/// average rate of disk writes and network traffic that commits cause.
-fn commit_pause(driver: &Driver, document: &Document) -> Duration {
+/// average rate of disk writes that commits cause.
+fn commit_pause(document: &Document) -> Duration {
     let size = document.body.len() + document.attached().map_or(0, |content| content.len());
-    let levels = driver.connections().into_values().filter_map(|peer| peer.peer_info.level);
-    let old_peers = levels.filter(|level| *level < FeatureLevel::RECORDS).count();
-
-    let pause_ms =
-        (size / WRITTEN_BYTES_PER_MS).max(size.saturating_mul(old_peers) / SENT_BYTES_PER_MS);
+    let pause_ms = size / WRITTEN_BYTES_PER_MS;
     Duration::from_millis(pause_ms as u64).clamp(COMMIT_PAUSE_MIN, COMMIT_PAUSE_MAX)
 }
 

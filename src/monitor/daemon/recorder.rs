@@ -18,7 +18,6 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{spawn, spawn_with_stack};
-use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::relay;
 use crate::daemon::service::{Monitor, MonitorView, STACK};
@@ -94,8 +93,7 @@ struct Recording {
     /// uptime itself, and only copies the history of other nodes.
     ///
     /// This is rare, because nodes agree on a common time by exchanging clock readings. But an
-    /// observer (a non-voting member) may get no such readings, and neither does a node whose peers
-    /// run an earlier release.
+    /// observer (a non-voting member) may get no such readings.
     ///
     /// Only `fill_from` writes this flag, each time that it gets the master's listing. So the flag
     /// is not updated while this node is master itself, and `count` then ignores it.
@@ -225,15 +223,6 @@ impl Recording {
 
     /// Copies the parts of the history that this node lacks from `peer`.
     fn fill_from(&self, peer: &Name) -> Result<(), String> {
-        // Do not copy history from a peer that runs an older release. Such a peer keeps counting
-        // uptime even when its check states are outdated, so its history may be wrong (M13).
-        let connections = self.monitor.driver.connections();
-        let connection = connections.iter().find(|(id, _)| *id.as_str() == **peer);
-        let level = connection.and_then(|(_, it)| it.peer_info.level);
-        if level.is_some_and(|level| level < FeatureLevel::RECORDS) {
-            return Err("its release counts unconfirmed uptime".to_owned());
-        }
-
         let ask = |request: &[u8]| self.monitor.ask_history(peer, request);
         let listing = PeerListing::fetch(&ask)?;
         let skew = Duration::from_millis(listing.now.0.abs_diff(self.monitor.now().wall.0));

@@ -19,7 +19,6 @@ use quorate_settings::{YamlText, masks};
 use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
-use quorate_wire::hello::FeatureLevel;
 use quorate_wire::monitoring::ObstacleReport;
 
 use crate::daemon::event_loop::LoopInput;
@@ -72,19 +71,6 @@ impl Monitor {
         if !config.keeps_record() {
             return Err(CommandError::Refused(
                 "cluster.yaml has no checks or watched nodes".into(),
-            ));
-        }
-
-        // Reject a command that a voter with an older release could not process.
-        if matches!(command, MonitorCommand::SilenceGroup { .. })
-            && self.driver.lowest_known_level() < FeatureLevel::WARNINGS
-        {
-            let why = "a voter's release cannot silence a group; name each check, or upgrade";
-            return Err(CommandError::Refused(why.into()));
-        }
-        if self.lacks_support(&command) {
-            return Err(CommandError::Refused(
-                "a voter's release takes no start or log line of a job; upgrade all voters".into(),
             ));
         }
 
@@ -228,13 +214,6 @@ impl Monitor {
         // `covers_cluster` adds the condition that there is a default contact. It is not enough by
         // itself, because it is also true if only failovers are reported.
         (watch.nodes.is_some() || watch.quorum.is_some()) && watch.covers_cluster()
-    }
-
-    /// Returns whether `command` is unsupported because some voter runs too old a release. This
-    /// applies to the commands that report the start or a log line of a job.
-    pub(crate) fn lacks_support(&self, command: &MonitorCommand) -> bool {
-        matches!(command, MonitorCommand::JobStart(_) | MonitorCommand::JobLog { .. })
-            && self.driver.lowest_known_level() < FeatureLevel::WARNINGS
     }
 
     /// Returns whether `command` acknowledges or silences a service.

@@ -68,18 +68,12 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
     let voters = status.peers.iter().filter(|it| it.votes());
     let is_observer = |id: &String| status.peers.iter().any(|it| it.id == *id && !it.votes());
 
-    // Whether every voter runs a release that can open incidents for the problems in `quorate
-    // status`. Until then, no such incident is opened, because an older voter would close it on
-    // becoming master. A voter whose release is still unknown (`protocol` is `None`) is ignored.
-    let is_upgraded =
-        voters.clone().all(|it| it.said.shares_findings || it.said.protocol.is_none());
-
     // Leave out the problems of observers (non-voting members), which cause no alerts.
     let problems = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
-    let reporting = voters.clone().filter(|it| it.heard && reports.contains_key(&it.id));
+    let reporting = voters.filter(|it| it.heard && reports.contains_key(&it.id));
     FindingsSample {
         findings: problems
-            .filter_map(|it| finding_sample(status, &causes, it, is_upgraded))
+            .filter_map(|it| finding_sample(status, &causes, it))
             .chain(unsettled_samples(status))
             .collect(),
         known: reporting
@@ -144,13 +138,11 @@ fn unsettled_sample(id: &str, node: Option<&str>, text: &str) -> FindingSample {
 }
 
 /// Converts `finding`, a problem in the cluster's status, into input for the alerting logic.
-/// Returns `None` if the finding belongs to no incident. `is_upgraded` says whether all voters run
-/// a release that supports incidents about findings.
+/// Returns `None` if the finding belongs to no incident.
 fn finding_sample<'a>(
     status: &StatusReport,
     causes: &Causes<'a>,
     finding: &'a Finding,
-    is_upgraded: bool,
 ) -> Option<FindingSample> {
     let root = causes.root_of(finding);
     let family = causes.family(root);
@@ -190,8 +182,7 @@ fn finding_sample<'a>(
     // Even a finding that may not open an incident is returned, with `is_cause` false. It can then
     // keep an existing incident open.
     let is_covered_elsewhere = family.iter().copied().any(has_own_incident);
-    let may_open_incident =
-        matches!(subject, Subject::Node(_)) || (is_upgraded && !is_covered_elsewhere);
+    let may_open_incident = matches!(subject, Subject::Node(_)) || !is_covered_elsewhere;
 
     Some(FindingSample {
         subject,

@@ -15,9 +15,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use log::Level;
-use quorate_alerting::cluster::roster::{
-    ClusterSample, Roster, UnsupportedFeatures, VoterLink, VoterSample,
-};
+use quorate_alerting::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use quorate_alerting::sending::quorum::{QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
 use quorate_node::core::driver::Driver;
 use quorate_protocol::holders::HolderReports;
@@ -28,7 +26,6 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use quorate_protocol::types::NodeId;
 use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
-use quorate_wire::hello::FeatureLevel;
 
 use crate::daemon::service::Monitor;
 
@@ -147,7 +144,6 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     let master = status.master.as_ref().map(|master| &master.id);
     let snapshot = driver.snapshot();
     let lease_owner = master.or(snapshot.lease_owner.as_ref());
-    let level = driver.lowest_known_level();
 
     // Find the former masters that may not have released their resources yet, such as a service's
     // IP address.
@@ -172,11 +168,6 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         lease_owner: lease_owner.map(name),
         unwritable_voter: status.unwritable_voter.as_ref().map(name),
         loss: status.loss,
-        unsupported: UnsupportedFeatures {
-            cluster_incidents: level < FeatureLevel::RECORDS,
-            warnings: level < FeatureLevel::WARNINGS,
-            beat_bounds: level < FeatureLevel::UPLINK,
-        },
         is_removed: driver.accepted().config.members.find(&status.node).is_none()
             || driver.network().is_some_and(|network| network.is_removed()),
     }

@@ -47,7 +47,8 @@ keys! {
         #[help = "For example `1,15`, `last` or `second Tue`."]
         #[target = "Days of the month"]
         monthly: Option<WindowTime> =
-            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window)),
+            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly)
+                .spelled(Spelling::Own(window_spelling::window)),
         /// A window that begins on these days. For a window of several days, also name the last
         /// day: `"Fri 18:00-Mon 08:00"`.
         #[label = "Every week"]

@@ -6,7 +6,7 @@
 
 use quorate_alerting::cluster::services::ServiceCondition;
 use quorate_alerting::record::Subject;
-use quorate_assessment::{SelfReports, older};
+use quorate_assessment::SelfReports;
 use quorate_cli::commands::service_watch::check_advice;
 use quorate_cli::query::render;
 use quorate_cli::terminal::style::Style;
@@ -696,7 +696,7 @@ fn partly_down_checks_and_warnings_appear_in_the_summary_as_a_notice() {
 #[test]
 fn each_root_cause_opens_at_most_one_incident() {
     // Each row has a fault, and the subjects of the incidents that it must open.
-    let table: [(Change, &[&str]); 7] = [
+    let table: [(Change, &[&str]); 6] = [
         (Scene::fail_disk_of_charlie, &["node charlie"]),
         (|it| it.charlie().vote_ready = Some(false), &["node charlie"]),
         // The next two rows, an unreachable voter and a starting service, expect no incident from a
@@ -715,16 +715,6 @@ fn each_root_cause_opens_at_most_one_incident() {
             |scene| {
                 scene.charlie().healthy = Some(false);
                 scene.status.overrides = standby("charlie");
-            },
-            &[],
-        ),
-        // charlie is unhealthy, and runs an older release that does not share findings. No incident
-        // may be opened for its bad health, because that release could not parse the incident if
-        // charlie became master.
-        (
-            |scene| {
-                scene.charlie().healthy = Some(false);
-                scene.charlie().said.shares_findings = false;
             },
             &[],
         ),
@@ -757,28 +747,6 @@ fn an_outdated_service_definition_becomes_an_incident_after_ten_minutes() {
         let mut causes = found.iter().filter(|it| it.is_cause);
         assert!(causes.all(|it| it.delay_min.as_secs() == 600), "row {row}");
         assert_eq!(scene.incidents(), ["finding service-not-ready/definition of web"], "row {row}");
-    }
-}
-
-#[test]
-fn the_link_descriptions_of_an_older_daemon_are_converted_to_link_states() {
-    let table = [
-        ("connection refused (10.0.0.3:9901)", LinkState::Refused),
-        ("no answer (10.0.0.3:9901)", LinkState::Unanswered),
-        ("its name does not resolve: nothing", LinkState::Unresolved),
-        ("refused: wrong key: it presented another", LinkState::WrongKey),
-        ("refused: other cluster: it belongs to x", LinkState::OtherNode),
-        ("connected", LinkState::Connected),
-    ];
-
-    for (link, state) in table {
-        let mut scene = Scene::changed(|it| it.lose("charlie", LinkState::Other));
-        scene.charlie().link = link.into();
-        scene.status.vote_ready = None;
-
-        older::interpret(&mut scene.status);
-        assert_eq!(scene.charlie().link_state, state);
-        assert_eq!(scene.status.summary.unwrap().level.as_str(), "warning");
     }
 }
 
@@ -911,8 +879,7 @@ fn the_alert_about_a_failed_command_line_waits_only_while_a_rolling_update_may_r
 }
 
 /// Returns the status when the service `web` keeps failing on alpha, and has failed on bravo
-/// before. `step` is the step that failed. It is `None` to simulate release 0.11, which does not
-/// report the step.
+/// before. `step` is the step that failed, if the report names one.
 fn failed_twice(step: Option<&str>, why: &str) -> StatusReport {
     let reported = LocalService {
         last_failure: Some(why.into()),
@@ -951,15 +918,6 @@ fn the_status_shows_each_failure_once_on_its_own_line_with_one_next_step() {
     // The name of the failed step, `unit nginx`, appears once for alpha and once for bravo.
     assert_eq!(text.matches("nginx").count(), 2, "{text}");
     assert_snapshot("status/failed_twice", &text);
-}
-
-#[test]
-fn a_failure_without_a_step_from_an_older_node_is_shown_once_and_in_full() {
-    let why = "unit nginx: start exited with code 1: service: nginx cannot be started";
-    let text = render::status(&failed_twice(None, why), Style::PLAIN);
-    // The error text `why` appears once for alpha and once for bravo.
-    assert_eq!(text.matches(why).count(), 2, "{text}");
-    assert!(text.contains(&format!("\nweb failed on bravo: {why}\n")), "{text}");
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 
-use quorate_assessment::alerts::outdated_voters;
 use quorate_cli::parse;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::style::Style;
@@ -16,7 +15,6 @@ use quorate_wire::control::StatusReport;
 use quorate_wire::monitoring::MonitoringReport;
 use test_common::documents::yaml_text;
 
-use super::reports::{follower, peer};
 use test_common::documents::SHOP;
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
@@ -193,29 +191,6 @@ fn the_status_summary_reports_checks_that_are_down() {
         ..Default::default()
     });
     assert_snapshot("status/checks_down", &(summary(&status).text + "\n"));
-}
-
-#[test]
-fn only_voters_whose_release_predates_monitoring_are_listed_as_outdated() {
-    // Each row has a peer's name, role, release and protocol version. The earliest releases report
-    // only their protocol version. A peer that reports neither has never connected.
-    let peers = [
-        ("a", "voter", Some("0.3.1"), Some(1)),
-        ("b", "witness", None, Some(1)),
-        ("c", "voter", None, None),
-        ("d", "observer", Some("0.3.1"), Some(1)),
-        ("e", "voter", Some("0.10.0"), Some(1)),
-    ];
-    let peers = peers.map(|(id, role, release, protocol)| {
-        let mut peer = peer(id);
-        peer.role = role.into();
-        peer.said.release = release.map(Into::into);
-        peer.said.protocol = protocol;
-        peer
-    });
-
-    let status = StatusReport { peers: peers.into(), version: "0.5.0".into(), ..follower() };
-    assert_snapshot("status/outdated_voters", &(outdated_voters(&status).unwrap() + "\n"));
 }
 
 #[test]

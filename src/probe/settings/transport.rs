@@ -11,7 +11,7 @@ use quorate_settings::keys::{
 use quorate_settings::reader::{Field, Table};
 
 use super::secret::{SECRET, Secret};
-use super::url::{ProxyUrl, Url};
+use super::url::ProxyUrl;
 
 /// The maximum number of name servers for one check.
 const RESOLVERS_MAX: usize = 8;

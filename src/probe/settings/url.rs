@@ -5,7 +5,6 @@ use std::fmt;
 
 use quorate_settings::address::Address;
 use quorate_settings::error::ConfigError;
-use quorate_settings::host_port::HostPort;
 use quorate_settings::masks;
 use quorate_settings::reader::Field;
 use url::Host;

@@ -46,10 +46,7 @@ const EFFECTS = { outage: 'down', risk: 'partly', expected: 'maintenance', none:
 
 /** The findings, each with its `state`. An effect that only a later release knows counts as a risk. */
 export function findings() {
-  const { findings: reported, summary: { level, text } } = store.status;
-  // At a shared address, a node of an older release may answer. It reports only its summary.
-  const all = reported ?? (level === 'good' ? [] : [{ id: level, effect: { notice: 'expected', alarm: 'outage' }[level], message: text }]);
-  return all.map(finding => ({ ...finding, state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));
+  return store.status.findings.map(finding => ({ ...finding, state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));
 }
 
 /** The findings that follow from no other, each with its `consequences` and the gravest `state` among them all. */

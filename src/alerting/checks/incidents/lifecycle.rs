@@ -78,9 +78,7 @@ pub(super) fn open_incident<'a>(
 
 /// Returns the text that describes the current cause of an incident.
 fn incident_reason(state: &SubjectState, check: &CheckPolicy, ballot: &Ballot<'_>) -> Arc<str> {
-    // Prefer a report of a failure to a report of a warning (`false` sorts before `true`). The two
-    // can be mixed while some voter runs an older release, because warnings then count as outages
-    // (M21).
+    // Prefer a report of a failure to a report of a warning (`false` sorts before `true`).
     let worst = ballot.reports.iter().min_by_key(|report| report.outcome().is_up());
 
     if let Some(report) = worst {

@@ -46,7 +46,7 @@ struct DeliverablePeriod {
 #[derive(Default, PartialEq)]
 struct Conditions {
     providers: Vec<Provider>,
-    /// For each node, its route and whether it runs an old release.
+    /// For each node, its route and whether it ignores the attempts that are assigned to it.
     senders: Vec<(Route, bool)>,
 }
 
@@ -78,7 +78,8 @@ impl Guarantee {
         // Restart the deadlines whenever the simulated faults change, and for as long as nothing
         // can be committed.
         let now = world.second;
-        let senders = world.machines.iter().map(|it| (it.sender.route, it.sender.is_old)).collect();
+        let senders =
+            world.machines.iter().map(|it| (it.sender.route, it.sender.ignores_attempts)).collect();
         let conditions = Conditions { providers: world.providers.clone(), senders };
         if conditions != self.conditions || world.master.is_none() || world.are_commits_refused {
             self.conditions = conditions;
@@ -148,9 +149,10 @@ impl Guarantee {
 /// Returns whether `node` is currently able to deliver a message.
 fn can_send(world: &World, node: usize) -> bool {
     let machine = &world.machines[node];
-    // A follower can send only if its release supports that. It must not be lagging either, because
-    // it finds the messages to send in its copy of the committed record.
-    let takes_attempts = world.is_master(node) || (!machine.sender.is_old && !machine.is_lagging);
+    // A follower can send only if it claims its attempts. It must not be lagging either, because it
+    // finds the messages to send in its copy of the committed record.
+    let takes_attempts =
+        world.is_master(node) || (!machine.sender.ignores_attempts && !machine.is_lagging);
     machine.is_connected() && machine.sender.route == Route::Works && takes_attempts
 }
 

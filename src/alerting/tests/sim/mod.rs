@@ -127,7 +127,6 @@ fn random_faults_detect_each_disabled_self_monitoring_rule() {
         MonitorRule::SilentVoter,
         MonitorRule::CleanStop,
         MonitorRule::Standby,
-        MonitorRule::UpgradeFirst,
         MonitorRule::NoQuorum,
         MonitorRule::OncePerSide,
         MonitorRule::QuorumMemory,
@@ -140,7 +139,7 @@ fn random_faults_detect_each_disabled_self_monitoring_rule() {
     assert_eq!(survivors, []);
 }
 
-/// M19, M20, M21, M22
+/// M19, M20, M22
 #[test]
 fn every_seed_keeps_warnings_outages_and_planned_work_apart() {
     let counted = ["warnings", "outages", "of them during a warning", "planned", "overruns"];
@@ -157,7 +156,6 @@ fn random_faults_detect_each_disabled_warning_rule() {
         MonitorRule::WarningWaitsForOutage,
         MonitorRule::QuietWarning,
         MonitorRule::RecoveryToWarning,
-        MonitorRule::WarningsAfterUpgrade,
         MonitorRule::PlannedIncident,
         MonitorRule::Overrun,
     ];

@@ -88,8 +88,8 @@ pub(crate) struct Arrival {
 #[derive(Default)]
 pub(crate) struct Sender {
     pub(crate) route: Route,
-    /// Whether the daemon runs an old release that cannot send messages on behalf of the master.
-    pub(crate) is_old: bool,
+    /// Whether the daemon never claims the attempts that the master assigns to it.
+    pub(crate) ignores_attempts: bool,
     /// The attempts that have begun, and will be written to the provider in the next second.
     outgoing: Vec<(SendAttempt, ContactMessage)>,
     /// For how many seconds the attempts in `outgoing` have waited for a stalled route.
@@ -105,7 +105,8 @@ pub(crate) struct Sender {
 
 impl Sender {
     pub(super) fn restart(&mut self) {
-        *self = Self { route: self.route, is_old: self.is_old, ..Self::default() };
+        *self =
+            Self { route: self.route, ignores_attempts: self.ignores_attempts, ..Self::default() };
     }
 
     pub(super) fn begin(&mut self, messages: Vec<(SendAttempt, ContactMessage)>) {
@@ -156,7 +157,7 @@ impl World {
             0 | 1 => sender.route = Route::Missing,
             2 => sender.route = Route::Dropped,
             3 => sender.route = Route::Swallowed,
-            4 => sender.is_old ^= true,
+            4 => sender.ignores_attempts ^= true,
             _ => sender.route = Route::Works,
         }
     }
@@ -228,7 +229,7 @@ impl World {
     /// committed record assigns to it. The permitted attempts are queued for sending.
     fn claim(&mut self, node: usize) {
         let machine = &self.machines[node];
-        if self.is_master(node) || machine.sender.is_old || machine.is_lagging {
+        if self.is_master(node) || machine.sender.ignores_attempts || machine.is_lagging {
             return;
         }
 

@@ -124,8 +124,6 @@ impl Run {
         if world.master.is_none() && may_lead(world, node) && right_clocks >= 2 {
             world.elect(node);
         }
-        // In this simulation, all voters run the current release.
-        world.learn_releases(true);
 
         for index in 0..world.targets.len() {
             let check = world.check(index);

@@ -1,8 +1,8 @@
-//! A simulation of warnings and planned work (M19-M22).
+//! A simulation of warnings and planned work (M19, M20, M22).
 //!
 //! Targets change at random between up, warning and down, sometimes inside a maintenance window.
-//! Meanwhile nodes fail, and in some runs a voter is upgraded. After every second, the run compares
-//! the master's decisions with the true history of each target.
+//! Meanwhile nodes fail. After every second, the run compares the master's decisions with the true
+//! history of each target.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +13,7 @@ use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Rng;
 
 use super::faults::{may_lead, repair_nodes};
-use super::world::{self, World, check_name, contact_name, index_of, node_name};
-use crate::cluster::roster::{ClusterSample, Roster, UnsupportedFeatures};
+use super::world::{self, World, check_name, contact_name, index_of};
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
 
 /// The number of seconds within which an undisturbed cluster must reach the correct verdict.
@@ -64,8 +63,6 @@ struct Run {
     targets: Vec<TargetHistory>,
     /// The last second in which the cluster was impaired or was being repaired.
     disturbed: u64,
-    /// The second in which the last voter is upgraded to a release that supports warnings.
-    upgrade: u64,
     /// The last committed record that has been checked.
     committed: Arc<Record>,
     /// The newest send attempt that has been checked.
@@ -112,29 +109,6 @@ pub(super) fn run_seed(seed: u64) -> [usize; 5] {
     panic!("an incident never ended, or a notice was not sent: {:?}", run.world.committed);
 }
 
-impl World {
-    /// Tells the master whether all voters run a current release, meaning one that supports
-    /// warnings and the record's `beat_bound` field.
-    pub(crate) fn learn_releases(&mut self, is_current: bool) {
-        let Some(node) = self.master.as_ref().map(|master| master.node) else { return };
-
-        let mut roster = Roster::new(node_name(node));
-        roster.observe(
-            ClusterSample {
-                unsupported: UnsupportedFeatures {
-                    cluster_incidents: false,
-                    warnings: !is_current,
-                    beat_bounds: !is_current,
-                },
-                ..Default::default()
-            },
-            self.now(node).local,
-        );
-
-        self.master.as_mut().unwrap().coordinator.observe(&roster);
-    }
-}
-
 impl Run {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
@@ -154,8 +128,6 @@ impl Run {
         let combining = config.contacts.get_mut(&contact_name(2)).unwrap();
         combining.combine = Some(Duration::from_secs(below(3)));
 
-        // In four runs of five, all voters are upgraded from the start.
-        let upgrade = if below(5) == 0 { below(100) } else { 0 };
         let healthy = |_| TargetHistory {
             condition: Condition::Healthy,
             since: 0,
@@ -171,7 +143,6 @@ impl Run {
             world: World::new(nodes, config),
             targets,
             disturbed: 0,
-            upgrade,
             committed: Arc::default(),
             last_attempt: Default::default(),
             incidents: BTreeMap::new(),
@@ -261,7 +232,6 @@ impl Run {
             world.elect(node);
         }
 
-        world.learn_releases(world.second >= self.upgrade);
         world.run_for(1);
 
         self.update_histories();
@@ -280,11 +250,7 @@ impl Run {
         let now = self.world.second;
         let are_nodes_healthy =
             world.machines.iter().all(|it| it.is_connected() && !it.cannot_probe);
-        if world.master.is_none()
-            || world.are_commits_refused
-            || !are_nodes_healthy
-            || now <= self.upgrade
-        {
+        if world.master.is_none() || world.are_commits_refused || !are_nodes_healthy {
             self.disturbed = now;
         }
 
@@ -478,8 +444,6 @@ impl Run {
         let warned = history.last_of(&[Condition::Warning, Condition::Unsteady]);
 
         if incident.is_warning {
-            assert!(began > self.upgrade, "a warning began before all voters were upgraded");
-
             // When the nodes vote on a warning, a failed probe counts as a yes. So one node's slow
             // response is enough for a warning if other nodes saw the target fail.
             let is_slow_and_failing = is_fresh(history.slow) && is_fresh(failed);
@@ -499,14 +463,7 @@ impl Run {
                 "a failure from before the recovery counted toward a warning"
             );
         } else {
-            // Until all voters are upgraded to support warnings, a probe's warning counts as a
-            // failure. It can then cause an outage (M21).
-            let is_before_upgrade =
-                began <= self.upgrade && (is_fresh(warned) || is_fresh(history.slow));
-            assert!(
-                is_fresh(failed) || is_before_upgrade,
-                "an outage began although the target did not fail"
-            );
+            assert!(is_fresh(failed), "an outage began although the target did not fail");
         }
 
         let is_predecessor = |other: &&Incident| {

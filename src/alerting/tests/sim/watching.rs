@@ -4,7 +4,6 @@
 //! stops, and network partitions. Each part of a partitioned network is called a side. A side
 //! without a master sends its own alert about the lost quorum.
 
-use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use quorate_protocol::outlook::KnownLoss;
 pub(crate) use super::world::node_name;
 use super::world::{self, World};
 use crate::cluster::findings::{FindingSample, FindingsSample};
-use crate::cluster::roster::{ClusterSample, Roster, UnsupportedFeatures, VoterLink, VoterSample};
+use crate::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use crate::command::MonitorCommand;
 use crate::config::{MonitorConfig, WatchPolicy};
 use crate::message::{ContactMessage, SendFailure};
@@ -28,8 +27,6 @@ pub(crate) struct Watcher {
     /// each other, and only side 0 can have a master.
     pub(crate) side: usize,
     pub(crate) is_standby: bool,
-    /// Whether the node runs an old release that does not support incidents about nodes.
-    pub(crate) is_outdated: bool,
     /// Whether the node fails to reach any provider when it sends an alert about the lost quorum.
     pub(crate) cannot_send: bool,
     /// Whether the node has learned that it was removed from the cluster.
@@ -41,8 +38,6 @@ pub(crate) struct Watcher {
     pub(crate) loss: Option<KnownLoss>,
     /// The problems found on this node. All nodes on the same side can see them.
     pub(crate) findings: Vec<FindingSample>,
-    /// The nodes whose last hello to this daemon, since its start, named an old release.
-    pub(crate) old_nodes: BTreeSet<usize>,
     pub(crate) roster: Roster,
     /// Decides when this node sends its own alert about a lost quorum.
     quorum: QuorumWatch,
@@ -139,7 +134,6 @@ impl WatchedWorld {
     pub(crate) fn start(&mut self, node: usize) {
         self.world.restart(node);
         let watcher = &mut self.watchers[node];
-        watcher.old_nodes.clear();
         watcher.roster = Roster::new(node_name(node));
         watcher.quorum = QuorumWatch::restore(watcher.disk.clone());
     }
@@ -210,13 +204,6 @@ impl WatchedWorld {
     fn observe(&mut self, node: usize) {
         let side = self.side_of(node);
         let nodes = 0..self.watchers.len();
-        for &other in &side {
-            if self.watchers[other].is_outdated {
-                self.watchers[node].old_nodes.insert(other);
-            } else {
-                self.watchers[node].old_nodes.remove(&other);
-            }
-        }
 
         let voter = |other: usize| VoterSample {
             name: node_name(other),
@@ -234,18 +221,12 @@ impl WatchedWorld {
         let master = self.master_node().filter(|master| side.contains(master)).map(node_name);
         let record = if master.is_some() { Some(Arc::clone(&self.committed)) } else { None };
 
-        let knows_old_node = !self.watchers[node].old_nodes.is_empty();
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             lease_owner: master.clone(),
             unwritable_voter: master.clone().filter(|_| self.is_master_unwritable),
             master: if self.has_caretaker { None } else { master },
             loss: if self.master_node() == Some(node) { self.watchers[node].loss } else { None },
-            unsupported: UnsupportedFeatures {
-                cluster_incidents: knows_old_node,
-                warnings: knows_old_node,
-                beat_bounds: knows_old_node,
-            },
             is_removed: self.watchers[node].is_removed,
             small: Vec::new(),
             awaited: Vec::new(),

@@ -1,9 +1,9 @@
 //! A simulation of random faults in a cluster that monitors itself.
 //!
-//! The faults are crashes, clean stops, network partitions, upgrades and probes that cannot run.
-//! Each fault lasts for a while. The invariant is that a lost voter, or a check that no node can
-//! probe, is reported as long as some running voter can reach the contact. Each problem must be
-//! reported only once, and there must be no false alerts.
+//! The faults are crashes, clean stops, network partitions and probes that cannot run. Each fault
+//! lasts for a while. The invariant is that a lost voter, or a check that no node can probe, is
+//! reported as long as some running voter can reach the contact. Each problem must be reported only
+//! once, and there must be no false alerts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,8 +44,6 @@ const FLAPPING_WINDOW: u64 = 1800;
 const COMMITTED_WITHIN: u64 = 4;
 /// The number of outages after which the target counts as flapping.
 const FLAPPING_OUTAGES: u32 = 3;
-/// The node that starts with an old release in some runs.
-const OUTDATED_NODE: usize = 1;
 
 /// What the contact knows about one incident.
 #[derive(Debug)]
@@ -72,8 +70,6 @@ enum Fault {
         spared: usize,
     },
     ToggleTarget,
-    /// Upgrades `OUTDATED_NODE`.
-    Upgrade,
     RepairAll,
 }
 
@@ -82,7 +78,7 @@ struct Run {
     world: WatchedWorld,
     /// The second in which the last fault was injected or repaired.
     changed: u64,
-    /// Whether the cluster has to monitor itself, because the latest master knew of no old voter.
+    /// Whether the cluster has to monitor itself, which it does from its first master on.
     is_active: bool,
     /// For each node, whether its copy of the record has to say that the cluster monitors itself.
     knows_of_watching: Vec<bool>,
@@ -109,10 +105,7 @@ struct Run {
 /// that could not be probed.
 pub(super) fn run_seed(seed: u64) -> [usize; 3] {
     let mut run = Run::new(seed);
-    if run.below(5) == 0 {
-        run.world.watchers[OUTDATED_NODE].is_outdated = true;
-    }
-    // A voter that is away from the beginning never tells the master which release it runs.
+    // In some runs, a voter is away from the beginning, so that the master never reaches it.
     if run.below(4) == 0 {
         let absent = run.below(run.node_count());
         run.world.crash(absent);
@@ -185,7 +178,7 @@ impl Run {
     fn draw_fault(&mut self) -> Fault {
         // Only `MoveTo` and `StopProbes` use `parameter`, but it is drawn for every fault.
         let parameter = self.below(3);
-        match self.below(14) {
+        match self.below(13) {
             0 | 1 => Fault::Crash,
             2 => Fault::CleanStop,
             3 | 4 => Fault::Start,
@@ -194,7 +187,6 @@ impl Run {
             9 => Fault::ToggleSending,
             10 => Fault::StopProbes { spared: parameter },
             11 => Fault::ToggleTarget,
-            12 => Fault::Upgrade,
             _ => Fault::RepairAll,
         }
     }
@@ -229,7 +221,6 @@ impl Run {
                 world.targets[0].is_down ^= true;
                 self.outages += u32::from(world.targets[0].is_down);
             }
-            Fault::Upgrade => world.watchers[OUTDATED_NODE].is_outdated = false,
             Fault::RepairAll => self.repair(),
         }
 
@@ -242,8 +233,8 @@ impl Run {
         }
     }
 
-    /// Starts and reconnects all nodes, and brings the target up. Nodes that are on standby or run
-    /// an old release stay that way.
+    /// Starts and reconnects all nodes, and brings the target up. Nodes that are on standby stay
+    /// that way.
     fn repair(&mut self) {
         for node in 0..self.node_count() {
             if self.world.machines[node].is_stopped {
@@ -287,9 +278,7 @@ impl Run {
     /// Records which nodes can reach each other and a master in this second.
     fn update_history(&mut self) {
         let world = &self.world;
-        if let Some(master) = world.master_node() {
-            self.is_active = world.watchers[master].old_nodes.is_empty();
-        }
+        self.is_active |= world.master_node().is_some();
 
         for node in 0..self.node_count() {
             let side = world.side_of(node);
@@ -333,10 +322,6 @@ impl Run {
                 continue;
             }
 
-            assert!(
-                world.watchers[master.node].old_nodes.is_empty(),
-                "an incident began although a voter had said that it is old"
-            );
             let is_subject = |node: &usize| incident.subject == Subject::Node(node_name(*node));
             if let Some(node) = (0..self.node_count()).find(is_subject) {
                 let delay = if self.is_rebooting[node] { REBOOT } else { SILENT };

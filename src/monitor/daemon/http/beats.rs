@@ -79,13 +79,6 @@ impl MonitoringRoutes {
             Err(why) => return HttpResponse::line(400, why),
         };
 
-        // The job reports its start or a log line, but a voter runs a release that cannot record
-        // these. Drop the report, and still respond with success. On an error, many scripts would
-        // abort before they run their job. The job's final result is recorded as usual.
-        if self.monitor.lacks_support(&command) {
-            return HttpResponse::line(200, "OK, but not recorded until all voters are upgraded");
-        }
-
         match self.monitor.command(command) {
             // The body must be exactly `OK`, as documented in templates/docs/http_api.md of
             // healthchecks.

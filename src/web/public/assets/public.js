@@ -85,7 +85,6 @@ repeat(async () => {
   if (!current) return expire();
   markStale();
   announce(current.state, current.headline);
-  // A proxy may take turns between nodes, and one of an older release reports no year.
-  status = { ...current, checks: current.checks.map(check => ({ earlier_down_ms: [], year_uptime_ppm: check.uptime_ppm, ...check })) };
+  status = current;
   draw(period);
 }, () => 15e3, expire)();

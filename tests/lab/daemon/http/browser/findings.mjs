@@ -125,18 +125,15 @@ await play({
     await sees(summary, headline);
     await sees(also, message);
     await page.unrouteAll({ behavior: 'ignoreErrors' });
-    await amend('/status', status => Object.assign(status, { findings: undefined, summary: { level: 'alarm', text: message } }));
+    await amend('/status', status => Object.assign(status, {
+      findings: [{ id: 'down', code: 'service-down', effect: 'outage', message, advice: 'repair it' }],
+      summary: { level: 'alarm', headline: message, text: message },
+    }));
     await sees(summary, message);
     await page.setViewportSize({ width: 360, height: 740 });
     const lines = await summary.locator('span').evaluate(text => text.clientHeight / parseFloat(getComputedStyle(text).lineHeight));
     assert.equal(Math.round(lines), 2);
     await page.setViewportSize(DESKTOP.viewport);
-    await page.unrouteAll({ behavior: 'ignoreErrors' });
-  },
-
-  async 'a node of an older release has only its summary'() {
-    await amend('/status', status => Object.assign(status, { findings: undefined, summary: { level: 'alarm', text: 'An old alarm' } }));
-    await sees(page.locator('#summary[data-state=down]'), 'An old alarm');
     await page.unrouteAll({ behavior: 'ignoreErrors' });
   },
 
