@@ -36,7 +36,8 @@ pub enum HashScheme {
         passes: u32,
         lanes: u32,
     },
-    /// PBKDF2 with HMAC-SHA256. It is the only scheme that release 0.9 supports.
+    /// PBKDF2 with HMAC-SHA256. A stored hash of this scheme is verified, and then replaced by an
+    /// Argon2id hash.
     Pbkdf2 {
         iterations: NonZeroU32,
     },

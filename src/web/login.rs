@@ -345,9 +345,8 @@ impl WebRouter {
             return Err(ApiError::new(422, &why).at("password"));
         }
 
-        let scheme = self.web.common_scheme();
         let salt: [u8; SALT_BYTES] = identity::random()?;
-        let password = Some(self.sign_in.hashed(scheme, &call.body.password, &salt)?);
+        let password = Some(self.sign_in.hashed(&call.body.password, &salt)?);
 
         // Store the password, and remove the operator's one-time link. `commit` runs the closure
         // again if the edit has to be retried, so afterwards `changed` holds the operator's entry
@@ -434,17 +433,12 @@ impl WebRouter {
 impl SignIn {
     /// Hashes the password of an authenticated operator. The work goes through the throttle, so
     /// that only one hash is computed at a time.
-    pub(super) fn hashed(
-        &self,
-        scheme: HashScheme,
-        password: &str,
-        salt: &[u8],
-    ) -> Result<PasswordHash, ApiError> {
+    pub(super) fn hashed(&self, password: &str, salt: &[u8]) -> Result<PasswordHash, ApiError> {
         // `compute` hashes the password. It always returns true, because the throttle would count
         // false as a failed sign-in.
         let mut outcome = None;
         let mut compute = || {
-            outcome = Some(password::hashed(scheme, password, salt));
+            outcome = Some(password::hashed(HashScheme::ARGON2ID, password, salt));
             true
         };
 

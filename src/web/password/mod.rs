@@ -2,8 +2,8 @@
 //! one computation at a time.
 //!
 //! For Argon2id, the password is normalized to Unicode NFKC, so that every keyboard produces the
-//! same bytes. For PBKDF2, it is hashed as typed, because release 0.9 verifies it without
-//! normalization.
+//! same bytes. New passwords always get an Argon2id hash. A stored PBKDF2 hash was made from the
+//! password as typed.
 
 pub(crate) mod strength;
 pub(crate) mod upgrade;

@@ -1,5 +1,4 @@
-//! Upgrades an operator's PBKDF2 password hash to Argon2id after a sign-in, once every node can
-//! verify Argon2id.
+//! Upgrades an operator's PBKDF2 password hash to Argon2id after a sign-in.
 //!
 //! The signature of a session cookie covers the password hash, so the upgrade would invalidate the
 //! operator's other sessions. To prevent that, the master first saves the former hash in a
@@ -22,8 +21,6 @@ use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::attachment;
 use quorate_wire::control::Response;
-use quorate_wire::hello::FeatureLevel;
-use quorate_wire::peer_link::PeerAnswer;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
@@ -86,12 +83,10 @@ impl WebRouter {
         let control = Arc::clone(&self.pages.control);
 
         self.in_background(format!("upgrade the password hash of {name}"), move |web, sign_in| {
-            web.require_argon2()?;
-
             // Derive the new salt from the old salt, so that two nodes that upgrade at the same
             // time compute the same hash.
             let salt = digest(&SHA256, &salt);
-            let new = sign_in.hashed(HashScheme::ARGON2ID, &password, &salt.as_ref()[..SALT_BYTES]);
+            let new = sign_in.hashed(&password, &salt.as_ref()[..SALT_BYTES]);
             web.replace_hash(&control, &name, &old, new.map_err(|error| error.reason)?)
         });
     }
@@ -139,33 +134,6 @@ impl WebRouter {
 }
 
 impl WebInterface {
-    /// Returns the strongest hash scheme that all nodes are known to support.
-    pub(crate) fn common_scheme(&self) -> HashScheme {
-        let Err(why) = self.require_argon2() else { return HashScheme::ARGON2ID };
-        log::info!("web: a new password gets a PBKDF2 hash until a later sign-in: {why}");
-        HashScheme::PBKDF2
-    }
-
-    /// Succeeds if every member can verify Argon2id hashes. Only the master is connected to all
-    /// members, so this function asks the master. A master with release 0.9 does not know the
-    /// request, which counts as a failure.
-    fn require_argon2(&self) -> Result<(), String> {
-        let answer: PeerAnswer = self.peers.ask_master(&WebRequest::AllReadArgon2)?;
-        if matches!(answer, PeerAnswer::Noted) { Ok(()) } else { Err(answer.into_failure()) }
-    }
-
-    /// Answers `Noted` unless the hello of a member, which may be an observer, has named a release
-    /// that cannot verify Argon2id hashes (M9).
-    pub(crate) fn answer_all_read_argon2(&self) -> WebAnswer {
-        for (peer, connection) in self.driver.connections() {
-            // Argon2id came in the same release as the feature level `UPLINK`.
-            if connection.peer_info.level.is_some_and(|level| level < FeatureLevel::UPLINK) {
-                return WebAnswer::Unavailable(format!("{peer} runs an older release"));
-            }
-        }
-        WebAnswer::Noted
-    }
-
     /// Handles `WebRequest::FormerHashes` on the master: records `added`, and deletes the expired
     /// hashes.
     pub(crate) fn answer_former_hashes(&self, added: &FormerHashes) -> WebAnswer {

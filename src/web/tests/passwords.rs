@@ -65,7 +65,7 @@ fn a_password_matches_in_composed_and_decomposed_unicode_form() {
         assert_eq!(
             hashes[0] == hashes[1],
             scheme == argon2,
-            "only Argon2id normalizes, because release 0.9 verifies PBKDF2 as typed"
+            "only Argon2id normalizes, because stored PBKDF2 hashes are of the password as typed"
         );
         for hash in &hashes {
             assert!(forms.iter().all(|form| verify(Some(hash), form, &[]).unwrap()));

@@ -7,103 +7,46 @@ use std::thread::scope;
 use quorate_web::throttle::ATTEMPTS_MAX;
 use serde_json::json;
 
-use super::{Browser, PASSWORD, colleague, enable, is_open, signed_in, started, token_in};
-use crate::lab::support::previous_release;
+use super::{Browser, PASSWORD, colleague, enable, is_open, signed_in};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
+
+/// A PBKDF2 hash of `PASSWORD`.
+const PBKDF2_HASH: &str =
+    "$pbkdf2-sha256$i=600000$c2l4dGVlbiBieXRlIGtleQ$iYP3QG2k1FJ26j10yeAWNOrynuSCU/pqtU08BbqqSZY";
 
 /// Returns `Some` if the node's copy of cluster.yaml contains `text`.
 fn stores(node: &Node, text: &str) -> Option<()> {
     fs::read_to_string(node.state().join("cluster.yaml")).ok()?.contains(text).then_some(())
 }
 
-/// Signs in at `node`, and waits until the node logs that it cannot upgrade the PBKDF2 hash yet.
-fn await_postponed_upgrade(node: &Node) {
-    eventually("the node has the PBKDF2 hash", || stores(node, "$pbkdf2-sha256$i=600000$"));
-    Browser::at(node).log_in("admin", PASSWORD).ok();
-    eventually("the upgrade is postponed", || node.log().contains("cannot upgrade").then_some(()));
-}
-
-/// Signs in at `node` repeatedly, until the node stores an Argon2id hash.
-fn upgrade_at(node: &Node) {
-    eventually("a sign-in upgrades the hash", || {
-        Browser::at(node).log_in("admin", PASSWORD).ok();
-        stores(node, "$argon2id$")
-    });
-}
-
 #[test]
-fn a_member_that_is_away_does_not_weaken_a_new_hash() {
-    let mut cluster = started(3, |_| String::new());
-    cluster.make_master("alpha");
-    cluster.stop("charlie");
-
-    Browser::at(&cluster.nodes[0]).set_up(token_in(&enable(&cluster))).ok();
-    eventually("the node has an Argon2id hash", || stores(&cluster.nodes[0], "$argon2id$"));
-    assert_eq!(stores(&cluster.nodes[0], "pbkdf2"), None);
-}
-
-/// Release 0.9.0 cannot verify an Argon2id password hash. The cluster must therefore keep the
-/// PBKDF2 hash as long as any node runs that release.
-#[test]
-fn a_hash_is_upgraded_once_no_node_runs_release_0_9_0_and_sessions_are_unaffected() {
-    let Some(older) = previous_release::program("0.9.0") else { return };
-    let mut cluster =
-        ClusterBuilder::of(3).found_after(|nodes| nodes[2].program.clone_from(&older));
+fn a_sign_in_upgrades_a_stored_pbkdf2_hash_and_its_session_stays_valid() {
+    let with_admin: fn(&str) -> Vec<u8> = |text| {
+        let key = format!("SHA256:{}", "d".repeat(64));
+        let admin =
+            format!("name: admin, permission: admin, key: '{key}', password: '{PBKDF2_HASH}'");
+        format!("{text}operators: [{{{admin}}}]\n").into()
+    };
+    let mut cluster = ClusterBuilder::of(1).found_from_copies(&[with_admin]);
     cluster.start();
     cluster.await_settled();
+    enable(&cluster);
+    let node = &cluster.nodes[0];
+    eventually("the node listens", || is_open(node).then_some(()));
 
-    // Create three sessions of the operator `admin` while the password hash is still PBKDF2:
-    //
-    // - `revoked` is ended by a password reset, which the call of `colleague` performs.
-    // - `phone` stays valid.
-    // - `signed_out` is ended by a sign-out.
-    let mut revoked = Browser::at(&cluster.nodes[0]);
-    revoked.set_up(token_in(&enable(&cluster))).ok();
-    let phone = colleague(&cluster, "admin", "admin");
+    // The cookie of this session is signed with the PBKDF2 hash.
+    let mut phone = Browser::at(node);
+    phone.log_in("admin", PASSWORD).ok();
+    eventually("the hash is upgraded", || stores(node, "$argon2id$"));
 
-    // The upgrade is postponed with the old release as master, and as a follower.
-    for (master, sign_in_index) in [("charlie", 0), ("alpha", 1)] {
-        cluster.make_master(master);
-        await_postponed_upgrade(&cluster.nodes[sign_in_index]);
-    }
+    assert_eq!(phone.clone().get("/api/session").status, 200);
+    Browser::at(node).log_in("admin", PASSWORD).ok();
 
-    let mut at_charlie = phone.moved_to(&cluster.nodes[2]);
-    at_charlie.until(200);
-    at_charlie.log_in("admin", PASSWORD).ok();
-
-    let mut signed_out = Browser::at(&cluster.nodes[0]);
-    signed_out.log_in("admin", PASSWORD).ok();
-    signed_out.clone().post("/api/logout", &json!({})).ok();
-
-    cluster.stop("charlie");
-    cluster.nodes[2].program = cluster.nodes[0].program.clone();
-    cluster.nodes[2].start();
-    upgrade_at(&cluster.nodes[0]);
-
-    // The upgrade of the password hash to Argon2id does not affect sessions. The session `phone`
-    // stays valid, and the sessions `revoked` and `signed_out` stay invalid.
-    for node in &cluster.nodes[..2] {
-        eventually("the node has the new hash and listens", || {
-            stores(node, "$argon2id$").filter(|()| is_open(node))
-        });
-        let status = |browser: &Browser| browser.moved_to(node).get("/api/session").status;
-        assert_eq!([&phone, &revoked, &signed_out].map(status), [200, 401, 401]);
-        Browser::at(node).log_in("admin", PASSWORD).ok();
-    }
-
-    for ask in ["show", "documents"] {
-        let report = phone.clone().post("/api/request", &json!({"ask": ask})).ok().to_string();
-        assert!(!report.contains("pbkdf2") && !report.contains("argon2"), "{report}");
-    }
-
+    // A password reset still ends the session.
     colleague(&cluster, "admin", "admin");
-    assert_eq!(
-        phone.clone().get("/api/session").status,
-        401,
-        "a password reset should still end the session"
-    );
+    assert_eq!(phone.get("/api/session").status, 401);
 }
 
 #[test]
