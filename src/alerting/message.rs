@@ -204,50 +204,26 @@ impl NoticeOutcome {
     }
 }
 
-/// The wire format of [`SendOutcome`]. Release 0.6 reads and writes only the first two fields.
+/// The wire format of [`SendOutcome`].
 #[derive(Serialize, Deserialize)]
 struct EncodedOutcome {
-    /// How many notices were delivered before the first one that was not. `u32::MAX` means that all
-    /// were delivered.
-    delivered: u32,
-    /// The reason why the first undelivered notice failed.
-    failure: Option<SendFailure>,
-    /// The fields `each`, `rest` and `refused` of `SendOutcome`. `None` if the sender runs release
-    /// 0.6.
+    /// Always 0. The previous release requires this field, but ignores its value.
     #[serde(default)]
-    details: Option<(Vec<NoticeOutcome>, NoticeOutcome, Vec<RefusedAddress>)>,
+    delivered: u32,
+    /// The fields `each`, `rest` and `refused` of `SendOutcome`.
+    details: (Vec<NoticeOutcome>, NoticeOutcome, Vec<RefusedAddress>),
 }
 
 impl From<SendOutcome> for EncodedOutcome {
     fn from(SendOutcome { each, rest, refused }: SendOutcome) -> Self {
-        // Find the first notice that was not delivered. Its index is the number of notices that
-        // were delivered before it.
-        let first_undelivered = (0..)
-            .zip(each.iter().chain([&rest]))
-            .find(|(_, outcome)| **outcome != NoticeOutcome::Delivered);
-        Self {
-            delivered: first_undelivered.map_or(u32::MAX, |(index, _)| index),
-            failure: first_undelivered.and_then(|(_, outcome)| outcome.failure().cloned()),
-            details: Some((each, rest, refused)),
-        }
+        Self { delivered: 0, details: (each, rest, refused) }
     }
 }
 
 impl From<EncodedOutcome> for SendOutcome {
-    fn from(EncodedOutcome { delivered, failure, details }: EncodedOutcome) -> Self {
-        if let Some((each, rest, refused)) = details {
-            return Self { each, rest, refused };
-        }
-
-        // The outcome comes from release 0.6, which sends no details.
-        let Some(failure) = failure else { return Self::of_all(Ok(Vec::new())) };
-        if delivered == 0 {
-            return Self::of_all(Err(failure));
-        }
-
-        let mut each = vec![NoticeOutcome::Delivered; (delivered as usize).min(SEPARATE_MAX)];
-        each.push(NoticeOutcome::Failed(failure));
-        Self { each, rest: NoticeOutcome::NotTried, refused: Vec::new() }
+    fn from(encoded: EncodedOutcome) -> Self {
+        let (each, rest, refused) = encoded.details;
+        Self { each, rest, refused }
     }
 }
 

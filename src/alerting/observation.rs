@@ -74,8 +74,7 @@ pub struct ProbeResult {
 
 /// The wire format of [`ProbeResult`].
 ///
-/// A warning is encoded as `Down` with `is_warning` set. Releases before 0.9 ignore the flag and
-/// see a failure, which is what their own probe would have reported (M21).
+/// A warning is encoded as `Down` with `is_warning` set (M21).
 #[derive(Serialize, Deserialize)]
 struct EncodedResult<'a> {
     outcome: ProbeOutcome,
@@ -93,12 +92,11 @@ struct EncodedResult<'a> {
     is_own_address: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_nearby: bool,
-    /// Whether the probe could not connect to the target. Releases up to 0.12 omit this field; any
-    /// failure without a response is then assumed to be a connection failure.
+    /// Whether the probe could not connect to the target. Only a failure has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cannot_connect: Option<bool>,
-    /// Whether the probe failed at the target's address. Releases up to 1.0.0 omit this field; only
-    /// a connection failure or a response then shows that the name was resolved.
+    /// Whether the probe failed at the target's address. Only a failure has this field. For other
+    /// outcomes, a response shows that the name was resolved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     is_resolved: Option<bool>,
 }
@@ -128,8 +126,6 @@ impl Serialize for ProbeResult {
 impl From<EncodedResult<'_>> for ProbeResult {
     fn from(encoded: EncodedResult<'_>) -> Self {
         let outcome = if encoded.is_warning { ProbeOutcome::Warning } else { encoded.outcome };
-        let is_unanswered = outcome == ProbeOutcome::Down && !encoded.has_answer;
-        let cannot_connect = encoded.cannot_connect.unwrap_or(is_unanswered);
 
         Self {
             latency_us: encoded.latency_us,
@@ -138,8 +134,8 @@ impl From<EncodedResult<'_>> for ProbeResult {
             has_answer: encoded.has_answer,
             is_own_address: encoded.is_own_address,
             is_nearby: encoded.is_nearby,
-            cannot_connect,
-            is_resolved: encoded.is_resolved.unwrap_or(cannot_connect || encoded.has_answer),
+            cannot_connect: encoded.cannot_connect.unwrap_or(false),
+            is_resolved: encoded.is_resolved.unwrap_or(encoded.has_answer),
             ..Self::new(outcome, encoded.reason)
         }
     }
@@ -198,8 +194,7 @@ pub struct Observation {
     pub confirmed: LocalTime,
     /// When the first probe with this outcome began. This wall clock time is shown to users.
     pub since: WallTime,
-    /// The failed tries between the previous observation and this one, oldest first. Releases up to
-    /// 1.1.0 omit and ignore this field.
+    /// The failed tries between the previous observation and this one, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_tries: Vec<FailedTry>,
 }

@@ -21,16 +21,19 @@ pub struct ContactState {
     /// The messages that are being sent, or are about to be handed to another voter.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<OpenMessage>,
-    /// The notices of all `messages`, each given by its incident number and its kind. This field
-    /// exists for release 0.6, which supports only one message at a time. That release reads
-    /// `sending`, `attempt` and `is_repetition` instead of `messages`.
+    /// The notices of all `messages` except acknowledgements, each given by its incident number and
+    /// its kind.
     pub sending: Vec<(u64, NoticeKind)>,
-    /// The delivery attempt in progress, if it covers exactly the notices in `sending`.
+    /// The attempt to deliver `sending`, in a record that release 0.6 has stored without
+    /// `messages`. `Record::adopt_messages` converts and clears it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt: Option<AttemptId>,
-    /// Whether another attempt may already have delivered the notices in `sending`.
+    /// Whether another attempt may already have delivered `sending`. It is converted and cleared
+    /// like `attempt`.
+    #[serde(skip_serializing_if = "is_default")]
     pub is_repetition: bool,
-    /// When the last message was delivered. This release stores at most one time. The field is a
-    /// list for compatibility with releases before 0.10, which store several times, oldest first.
+    /// When the last message was delivered. The list has at most one time, except in a record that
+    /// a release before 0.10 has stored, which has several, oldest first.
     pub delivered: Vec<WallTime>,
     /// When a connection test, which sends no message, last succeeded (N17).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,25 +58,10 @@ impl ContactState {
         self.failures.as_ref().map(|failures| failures.plan).unwrap_or_default()
     }
 
-    /// Updates the compatibility fields for release 0.6 from `messages`.
+    /// Updates `sending` from `messages`.
     pub(crate) fn summarize(&mut self) {
-        // Release 0.6 cannot parse the kind `Acknowledged`.
         let all = self.messages.iter().flat_map(|message| &message.notices).copied();
         self.sending = all.filter(|(_, kind)| *kind != NoticeKind::Acknowledged).collect();
-
-        if let [only] = &self.messages[..]
-            && only.notices == self.sending
-        {
-            self.attempt = only.attempt.as_ref().map(|it| it.id);
-            self.is_repetition = only.is_repetition;
-        } else {
-            // Release 0.6 reads the two fields below. It can only describe a single message without
-            // acknowledgements, which is not what is being sent here. So record no attempt. If a
-            // node on release 0.6 becomes master, it then sends the pending notices again, marked
-            // as a repetition.
-            self.attempt = None;
-            self.is_repetition = !self.sending.is_empty();
-        }
     }
 
     /// Returns mutable references to all timestamps in this state. They all refer to past events.
@@ -120,8 +108,7 @@ pub struct OpenMessage {
 #[serde(rename_all = "kebab-case")]
 pub enum BacklogPlan {
     /// Only test the connection, because the server was unreachable. After a successful test, the
-    /// nodes get time to probe again, so that the message reports current states. A sender that
-    /// runs an older release skips the test and sends the message.
+    /// nodes get time to probe again, so that the message reports current states.
     Connect,
     /// Send all notices in one message, because the last failure was unrelated to the content.
     Whole,
@@ -139,7 +126,7 @@ pub enum BacklogPlan {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct SendAttempt {
     pub id: AttemptId,
-    /// The voter that sends the message. Empty if a master of release 0.6 started the attempt.
+    /// The voter that sends the message. Empty for an attempt that release 0.6 has stored.
     pub sender: Name,
     /// The timeout for reaching the server, in milliseconds. It is only set if another voter is
     /// available to try next.

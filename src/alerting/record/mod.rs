@@ -129,8 +129,8 @@ pub struct Note {
     /// When the note was written.
     pub at: WallTime,
     pub text: Arc<str>,
-    /// The pages that may show the note (M36). Releases up to 1.3 store none. The master then fills
-    /// in the pages that show the note at that time.
+    /// The pages that may show the note (M36). A note that a release up to 1.3 has stored names
+    /// none. The master then fills in the pages that show the note at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<BTreeSet<Name>>,
 }
@@ -282,15 +282,18 @@ impl Record {
         self.open_incidents().any(|incident| incident.subject.is_contact(contact))
     }
 
-    /// Converts the in-flight messages of a master that ran release 0.6, which stores them in the
-    /// legacy fields of `ContactState`.
+    /// Converts the in-flight messages that release 0.6 has stored in the fields `sending`,
+    /// `attempt` and `is_repetition` of `ContactState`.
     pub(crate) fn adopt_messages(&mut self) {
         for state in &mut self.contacts {
+            let attempt = state.attempt.take();
+            let is_repetition = std::mem::take(&mut state.is_repetition);
+
             if state.messages.is_empty() && !state.sending.is_empty() {
                 state.messages.push(OpenMessage {
                     notices: state.sending.clone(),
-                    is_repetition: state.is_repetition,
-                    attempt: state.attempt.map(|id| SendAttempt { id, ..SendAttempt::default() }),
+                    is_repetition,
+                    attempt: attempt.map(|id| SendAttempt { id, ..SendAttempt::default() }),
                     ..OpenMessage::default()
                 });
             }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
-use crate::message::{Receipt, SendFailure, SendOutcome};
+use crate::message::{SendFailure, SendOutcome};
 use crate::mutant::MonitorRule;
 use crate::record::BacklogPlan;
 use crate::record::{NoticeKind, Record};
@@ -485,8 +485,7 @@ fn a_pager_receives_acknowledgements_and_recoveries_during_a_silence() {
     assert_eq!(refreshed_after(6), None);
 }
 
-/// Serializes `record` without the delivery fields that a master of release 0.6 would discard when
-/// it commits the record.
+/// Serializes `record` as release 0.6 stores it, with the notices in flight marked as a repetition.
 fn as_of_release_0_6(record: &Record) -> Value {
     let mut record = serde_json::to_value(record).unwrap();
     let keep_only_keys = |list: &mut Value, known_keys: &str| {
@@ -497,10 +496,10 @@ fn as_of_release_0_6(record: &Record) -> Value {
         }
     };
 
-    keep_only_keys(
-        &mut record["contacts"],
-        "name sending attempt is_repetition delivered failures given_up",
-    );
+    keep_only_keys(&mut record["contacts"], "name sending delivered failures given_up");
+    for contact in record["contacts"].as_array_mut().unwrap() {
+        contact["is_repetition"] = json!(contact["sending"] != json!([]));
+    }
     for incident in record["incidents"].as_array_mut().unwrap() {
         keep_only_keys(
             &mut incident["recipients"],
@@ -511,7 +510,7 @@ fn as_of_release_0_6(record: &Record) -> Value {
 }
 
 #[test]
-fn messages_in_flight_survive_a_master_that_runs_release_0_6() {
+fn messages_in_flight_that_release_0_6_has_stored_are_sent_again() {
     let mut config = config(3, 2, 1);
     contact(&mut config, 0).wants_acknowledgement = true;
     let mut world = settled(3, config);
@@ -522,7 +521,6 @@ fn messages_in_flight_survive_a_master_that_runs_release_0_6() {
     world.down_for(1, 20);
 
     let old = as_of_release_0_6(&world.committed);
-    assert!(!old.to_string().contains(",\"acknowledged\"]"), "release 0.6 cannot parse this kind");
     world.committed = serde_json::from_value::<Record>(old).unwrap().into();
 
     world.providers[0] = Provider::Accepts;
@@ -532,15 +530,9 @@ fn messages_in_flight_survive_a_master_that_runs_release_0_6() {
 }
 
 #[test]
-fn delivery_receipts_are_compatible_with_release_0_6() {
-    let failure = SendFailure::temporary("status 500".into());
-    let old = json!({"attempt": [3, 1], "outcome": {"delivered": 2, "failure": failure}});
-    let Receipt { outcome, .. } = serde_json::from_value(old.clone()).unwrap();
-    assert_eq!((outcome.delivered(5), outcome.of(2).failure()), (2, Some(&failure)));
-
-    let new = serde_json::to_value(&outcome).unwrap();
-    assert!(new["delivered"] == 2 && new["failure"] == old["outcome"]["failure"]);
-
-    let all = serde_json::to_value(SendOutcome::of_all(Ok(Vec::new()))).unwrap();
-    assert!(all["delivered"] == u32::MAX && all["failure"].is_null());
+fn the_outcome_in_a_receipt_has_the_field_that_the_previous_release_requires() {
+    let outcome = SendOutcome::of_all(Err(SendFailure::temporary("status 500".into())));
+    let sent = serde_json::to_value(&outcome).unwrap();
+    assert!(sent["delivered"].is_u64());
+    assert_eq!(serde_json::from_value::<SendOutcome>(sent).unwrap(), outcome);
 }

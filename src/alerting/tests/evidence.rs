@@ -444,33 +444,15 @@ fn the_time_in_which_a_name_does_not_resolve_never_counts_against_the_host() {
 
 /// M31
 #[test]
-fn a_failure_from_release_1_0_0_counts_as_resolved_only_if_its_flags_prove_that() {
-    let is_resolved = |keys: &str| {
-        let text = format!(r#"{{"outcome":"down","reason":"","latency_us":0,{keys}}}"#);
-        serde_json::from_str::<ProbeResult>(&text).unwrap().is_resolved
-    };
-    assert!(is_resolved(r#""cannot_connect":true"#));
-    assert!(is_resolved(r#""cannot_connect":false,"has_answer":true"#));
-    assert!(!is_resolved(r#""cannot_connect":false"#));
+fn a_failure_keeps_its_flags_when_it_is_sent_to_another_node() {
+    let unresolved = ProbeResult::new(ProbeOutcome::Down, "");
+    let hung = ProbeResult { is_resolved: true, ..unresolved.clone() };
+    let refused = ProbeResult { cannot_connect: true, ..hung.clone() };
 
-    let hung = ProbeResult { is_resolved: true, ..ProbeResult::new(ProbeOutcome::Down, "") };
-    let sent = serde_json::to_string(&hung).unwrap();
-    assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), hung);
-}
-
-/// M31
-#[test]
-fn a_failure_from_release_0_12_counts_as_a_connection_failure_unless_it_was_answered() {
-    let cannot_connect = |keys: &str| {
-        let text = format!(r#"{{"outcome":"down","reason":"","latency_us":0{keys}}}"#);
-        serde_json::from_str::<ProbeResult>(&text).unwrap().cannot_connect
-    };
-    assert!(cannot_connect(""));
-    assert!(!cannot_connect(r#","has_answer":true"#));
-
-    let unresolved = ProbeResult::new(ProbeOutcome::Down, "cannot resolve");
-    let sent = serde_json::to_string(&unresolved).unwrap();
-    assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), unresolved);
+    for failure in [unresolved, hung, refused] {
+        let sent = serde_json::to_string(&failure).unwrap();
+        assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), failure);
+    }
 }
 
 /// M31
