@@ -26,7 +26,7 @@ use crate::time::Now;
 /// The maximum difference at which two clocks are considered to agree.
 pub(crate) const TOLERANCE: Duration = Duration::from_secs(2);
 /// How long a newly started node waits for clock samples from a majority of the voters. The wait is
-/// limited because releases before 0.7 send no samples.
+/// limited because that majority may be unreachable.
 const STARTUP_WAIT: Duration = Duration::from_secs(3);
 /// How long a peer must keep reporting an earlier time than expected before its clock is considered
 /// to have been set back. A delayed report also shows an earlier time, but only briefly.

@@ -31,8 +31,7 @@ pub enum MonitorCommand {
         /// The job's error message, if it failed.
         failure: Option<String>,
     },
-    /// Reports that a job has started. Releases before 0.9 support neither this command nor
-    /// `JobLog`.
+    /// Reports that a job has started.
     JobStart(Name),
     /// Reports a log line from a job. A log line does not count as a result.
     JobLog { check: Name, line: String },
@@ -52,8 +51,7 @@ pub enum MonitorCommand {
         /// The user who made the request.
         by: String,
     },
-    /// Silences each check that is currently in this group. Releases before 0.9 reject this
-    /// command.
+    /// Silences each check that is currently in this group.
     SilenceGroup { group: Name, for_ms: u64, by: String },
     /// Adds a note to the public status page.
     AddNote {

@@ -130,7 +130,7 @@ pub struct CheckDetailReport {
     /// minutes is recorded.
     pub last_beat: Option<String>,
     /// The time of the last beat, whether or not it was recorded. Null if only `last_beat` is
-    /// known, as after a restart of all nodes, or under a master that runs 1.0.0 or earlier.
+    /// known, as after a restart of all nodes.
     #[serde(default)]
     pub last_received_beat: Option<String>,
     /// When the next beat is due, without the grace period. The time is in the past if the job is
@@ -182,8 +182,7 @@ pub struct ProbeReport {
     /// For a failure, the request and the response, in several lines. Otherwise empty.
     pub detail: String,
     /// When the accepted certificate chain expires. If redirects led to several chains, this is the
-    /// earliest expiry. Null without TLS, for a rejected chain, and if the node runs a release
-    /// before 0.10.
+    /// earliest expiry. Null without TLS, and for a rejected chain.
     pub certificate_expires: Option<String>,
     /// Whether this is a failure that does not count, because the node has never reached the target
     /// and other nodes have.

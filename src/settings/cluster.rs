@@ -321,7 +321,7 @@ pub fn parse_agreed(text: &str, file: &str) -> Result<ClusterConfig, ConfigError
 }
 
 /// Parses a cluster.yaml. The returned `Source` lists the values that must be rewritten because
-/// earlier releases would reject their spelling.
+/// their spelling is not canonical.
 fn read<'a>(
     text: &YamlText,
     file: &'a str,
@@ -405,7 +405,7 @@ pub(super) fn with_usual_entries(
 /// of the text is unchanged.
 ///
 /// With Unix line endings, the hash of cluster.yaml does not depend on the system on which it was
-/// edited. The canonical spellings let nodes with an earlier release understand the file.
+/// edited.
 pub fn usual_spelling(text: &str, file: &str) -> Result<String, ConfigError> {
     normalized(&user_text(text, file)?, file).map(|document| document.text().to_owned())
 }
@@ -416,8 +416,8 @@ pub(super) fn user_text(text: &str, file: &str) -> Result<YamlText, ConfigError>
     let text = yaml::restore_on_key(unix_line_ends(text.to_owned()));
 
     // The cluster replicates some internal data in a YAML comment that starts with
-    // `ATTACHMENT_MARK` (R78). Earlier releases print that line with the rest of the file, so the
-    // user may have copied it into `text`. Remove it.
+    // `ATTACHMENT_MARK` (R78). The user may have copied that line into `text` from a stored file.
+    // Remove it.
     let is_text = |line: &&str| !line.starts_with(ATTACHMENT_MARK);
     let text: String = text.split_inclusive('\n').filter(is_text).collect();
     YamlText::read(&text, file)
@@ -482,8 +482,8 @@ fn forced_note(field: &Field<'_>) -> Result<Option<String>, ConfigError> {
 }
 
 fn known_term(field: &Field<'_>) -> Result<u64, ConfigError> {
-    // Earlier releases did not validate `term`, so a committed file may contain an invalid value.
-    // Treat that value as 0. In a user's new text, it is an error.
+    // A stored file may contain an invalid `term`, from a release that did not validate it. Treat
+    // that value as 0. In a user's new text, it is an error.
     TERM.parse(field).or_else(|error| if field.is_committed() { Ok(0) } else { Err(error) })
 }
 

@@ -154,7 +154,7 @@ fn fraction(digits: &str, unit_ns: u128) -> Option<u128> {
 }
 
 /// Returns whether `text` has the canonical form, such as `1m30s`: integers, each followed by the
-/// canonical name of a unit, without whitespace. Even release 0.2.0 can read this form.
+/// canonical name of a unit, without whitespace.
 pub(super) fn is_usual(text: &str) -> bool {
     let mut rest = text;
     while !rest.is_empty() {

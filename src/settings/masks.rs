@@ -325,7 +325,8 @@ struct SecretPart {
     /// The mask that stands for this secret. It is derived from the secret's position in the file.
     mask: String,
     /// Whether this part only resembles a secret, and is therefore shown. Its mask is still
-    /// restored, because it occurs in files that were saved from releases up to 1.1.0.
+    /// restored, because it occurs in files that users have stored from the output of releases up
+    /// to 1.1.0.
     is_setting: bool,
 }
 
@@ -355,7 +356,7 @@ fn with_masks(
     tree: &YamlNode,
     path: &[Step],
 ) -> Vec<SecretPart> {
-    // Number the keys in paths last. Releases up to 1.3.0 do not mask them, and every other mask
+    // Number the keys in paths last. The previous release does not mask them, and every other mask
     // must stand for the same secret in all releases.
     ranges.sort_by_key(|range| urls::is_in_path(value, range));
 

@@ -75,8 +75,8 @@ keys! {
 }
 
 impl Operator {
-    /// Creates an operator with the lowest permission and no real key. Earlier releases require
-    /// every operator to have a key, so `pin` gets a placeholder fingerprint that matches no public
+    /// Creates an operator with the lowest permission and no real key. Every operator in
+    /// cluster.yaml must have a key, so `pin` gets a placeholder fingerprint that matches no public
     /// key.
     pub fn without_key(name: NodeId) -> Self {
         let Hash(placeholder) = hash(&format!("no key for {name}"));

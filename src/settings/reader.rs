@@ -6,9 +6,9 @@
 //! whose keys have been checked. The module `values` reads a `Field` as a string, number or other
 //! single value. The module `table` reads it as a `Table`.
 //!
-//! The reader accepts alternative spellings, such as `yes` for `true`. If earlier releases reject a
-//! spelling, the reader records a `Respelling`, so that the value can be rewritten before the file
-//! is stored.
+//! The reader accepts alternative spellings, such as `yes` for `true`. If a spelling is not the
+//! canonical one, the reader records a `Respelling`, so that the value can be rewritten before the
+//! file is stored.
 //!
 //! Besides respellings, the `Source` records whether anything in the file was ignored. It learns
 //! all this while values are read, so use it in this order:
@@ -46,11 +46,11 @@ pub(super) enum Strictness {
     Lenient,
 }
 
-/// A replacement for a value whose spelling earlier releases reject.
+/// A replacement for a value whose spelling is not canonical.
 pub(super) struct Respelling {
     /// The path of the value in the file.
     pub(super) path: Vec<Step>,
-    /// The same value in a spelling that all releases accept.
+    /// The same value in its canonical spelling.
     pub(super) value: YamlValue,
 }
 
@@ -58,7 +58,7 @@ impl Respelling {
     /// Returns the error that asks the user to correct the spelling by hand. It is used if the
     /// value cannot be replaced automatically.
     pub(super) fn problem(&self, text: &YamlText, file: &str) -> ConfigError {
-        let message = "earlier releases do not accept this spelling of the value";
+        let message = "cannot rewrite this value in its canonical spelling";
         text.problem_at(&self.path, file, message).hint(format!("write `{}`", self.value.to_yaml()))
     }
 }
@@ -78,7 +78,7 @@ pub(super) struct Source<'a> {
     top: Cell<&'static Mapping>,
     /// Whether an unknown key or value has been ignored.
     has_unknown: Cell<bool>,
-    /// Replacements for the values whose spelling earlier releases reject.
+    /// Replacements for the values whose spelling is not canonical.
     respellings: RefCell<Vec<Respelling>>,
     /// The time zones that the values read so far refer to.
     pub(super) zones: RefCell<NamedZones>,
@@ -138,7 +138,7 @@ impl<'a> Source<'a> {
         !self.has_unknown.get()
     }
 
-    /// Returns replacements for the values read so far whose spelling earlier releases reject.
+    /// Returns replacements for the values read so far whose spelling is not canonical.
     pub(super) fn into_respellings(self) -> Vec<Respelling> {
         self.respellings.into_inner()
     }
@@ -348,12 +348,11 @@ impl<'a> Field<'a> {
         Ok(value)
     }
 
-    /// Records that this value must be stored as `value`, because earlier releases reject the
-    /// spelling that the user typed.
+    /// Records that this value must be stored as `value`, because the user typed a spelling that is
+    /// not canonical.
     pub(super) fn respell(&self, value: YamlValue) {
-        // Do not rewrite a string in a monitoring section. Rewriting is only for the sake of
-        // earlier releases, and every release that reads these sections accepts alternative
-        // spellings there, such as `yes` for `true`.
+        // A string in a monitoring section keeps its alternative spelling, such as `yes` for
+        // `true`. Only the module `spelling` rewrites strings there.
         if self.as_text().is_some() && is_in_monitoring_section(&self.path) {
             return;
         }

@@ -35,7 +35,7 @@ pub fn parse(text: &str) -> Option<SystemTime> {
     }
 }
 
-/// Returns whether `text` is in the strict RFC 3339 form, the only one that release 0.2.0 accepts.
+/// Returns whether `text` is in the strict RFC 3339 form, which is the canonical one.
 pub(super) fn is_usual(text: &str) -> bool {
     parse_in_any_year(text, parse_rfc3339).is_some()
 }

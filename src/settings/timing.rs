@@ -86,9 +86,6 @@ fn read(field: &Field<'_>) -> Result<Timing, ConfigError> {
 
 /// Returns the timing for `timing: auto`. Also arranges for cluster.yaml to store the equivalent
 /// keys `heartbeat` and `adapt` instead of the word `auto`.
-///
-/// A node with an earlier release would reject the whole file because of that word. An unknown key
-/// such as `adapt` is merely ignored, so the node can keep voting (R44).
 fn auto(field: &Field<'_>) -> Timing {
     let timing = Timing::auto();
     let keys = [("heartbeat", timing.heartbeat()), ("adapt", timing.adapt().unwrap_or_default())];
@@ -111,7 +108,7 @@ fn drift(field: &Field<'_>) -> Result<u64, ConfigError> {
     let ppm = field.as_text().and_then(percent::parse).ok_or_else(|| {
         field.problem("`drift` must be a percentage").hint("write one like `1%` or `0.5%`")
     })?;
-    // Earlier releases reject a space, as in `1 %`.
+    // The canonical spelling has no space, unlike `1 %`.
     if field.as_text().is_some_and(|text| text.contains(char::is_whitespace)) {
         field.respell(YamlValue::Word(percent::show(ppm)));
     }

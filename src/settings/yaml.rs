@@ -181,8 +181,8 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<YamlNode
 /// Replaces the key `true` by `on` in `text`. This undoes a change by YAML 1.1 tools such as
 /// PyYAML, which rewrite the key `on` as the boolean `true`.
 ///
-/// The text itself must be corrected, and not just the parsed tree. Other nodes receive the text,
-/// and releases that predate monitoring reject a file with a boolean key.
+/// The text itself must be corrected, and not just the parsed tree. The cluster stores the text,
+/// and shows it to users.
 pub(super) fn restore_on_key(text: String) -> String {
     let restored = text.replace(" true:", " on:").replace("{true:", "{on:");
     // The replacement may also have changed `true:` inside a string value, so use `restored` only

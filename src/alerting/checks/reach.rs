@@ -38,8 +38,8 @@ pub(crate) fn record_reached_targets(
         let state = record.state_mut(name, now.wall);
         let reports = table.of(name);
 
-        // An older release may have opened this outage without recording which nodes had reached
-        // the target (`reach`). Any of them may have, so let all nodes vote.
+        // A stored outage may lack the list of the nodes that had reached the target (`reach`). Any
+        // of them may have, so let all nodes vote.
         if state.reach.is_none() && state.is_failing {
             continue;
         }

@@ -315,7 +315,7 @@ fn is_resolved(incident: &Incident, config: &MonitorConfig, roster: &Roster) -> 
 
     let active_causes = incident.causes.iter().filter(|it| !it.is_over);
     let mut nodes: Vec<&str> = active_causes.filter_map(|it| it.node.as_deref()).collect();
-    // An incident that an older release has opened lists no causes.
+    // An incident that a release up to 0.11 has stored lists no causes.
     if let Subject::Finding(id) = subject {
         nodes.extend(FindingId(id).node());
     }
@@ -423,9 +423,9 @@ fn report(record: &mut Record, roster: &Roster, due: &TrackedFinding, now: Now) 
     let sample = &due.sample;
     let existing = record.open_incidents_mut().find(|it| it.subject == sample.subject);
     let incident = if let Some(incident) = existing {
-        // The incident is already open, so alert again only if the finding is a new cause. Older
-        // releases do not track causes, and leave `causes` empty. If such a release opened the
-        // incident, assume that its alert has covered this finding.
+        // The incident is already open, so alert again only if the finding is a new cause. An
+        // incident that a release up to 0.11 has stored lists no causes. In that case, assume that
+        // its alert has covered this finding.
         if !incident.causes.is_empty() {
             if !causes::requires_alert(incident, &sample.cause, now.wall) {
                 return;

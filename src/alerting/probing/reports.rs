@@ -38,7 +38,7 @@ pub struct ObservationBatch {
     pub revision: u64,
     /// The sender's monotonic clock at the time of sending.
     pub sent: LocalTime,
-    /// The sender's wall clock readings (M14). Releases before 0.7 omit this field.
+    /// The sender's wall clock readings (M14). `None` in a batch that is not sent to a peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockSample>,
     /// The observations, each with the name of its check.

@@ -25,18 +25,16 @@ pub struct Incident {
     /// The start time that the alerting rules use. For a check, this is when the cluster declared
     /// it down. Users are shown [`Self::began`] instead, which may be earlier.
     pub since: WallTime,
-    /// The time of the first failed probe, if that was before `since`. Releases up to 0.11 discard
-    /// this field.
+    /// The time of the first failed probe, if that was before `since`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_failure: Option<WallTime>,
     /// A one-line description of the cause.
     pub reason: Arc<str>,
-    /// A short headline, if the subject alone does not explain what happened. Releases up to 0.10
-    /// discard this field.
+    /// A short headline, if the subject alone does not explain what happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<Arc<str>>,
-    /// The recommended next step for an operator. Releases up to 0.10 include this text in
-    /// `reason`.
+    /// The recommended next step for an operator. An incident that a release up to 0.10 has stored
+    /// includes this text in `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<Arc<str>>,
     /// The nodes that observed the problem when the incident began.
@@ -77,8 +75,7 @@ pub struct Incident {
     /// not lasted beyond the end of that work (M22).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_planned: bool,
-    /// Whether the incident is explained by an outage of the cluster's own uplink (M28, M35). Releases
-    /// up to 0.11 discard this field.
+    /// Whether the incident is explained by an outage of the cluster's own uplink (M28, M35).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_behind_uplink: bool,
     /// Whether an incident about the quorum had a master, which could not commit (M10).
@@ -94,8 +91,7 @@ pub struct Incident {
     /// When a flapping check last failed again after it had `recovered`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relapsed: Option<WallTime>,
-    /// The causes seen so far, for the kinds of incident that can have several (M32). Releases up
-    /// to 0.11 discard this field.
+    /// The causes seen so far, for the kinds of incident that can have several (M32).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<IncidentCause>,
     /// When the incident last got worse: the failure spread from some nodes to a majority (M4), or

@@ -13,8 +13,8 @@ pub enum NoticeKind {
     Down,
     /// A reminder that the incident is still open.
     StillDown,
-    /// An operator has acknowledged the incident (N5). Release 0.6 cannot parse this variant, so it
-    /// is never stored in [`Recipient::told`] or [`super::ContactState::sending`].
+    /// An operator has acknowledged the incident (N5). This variant is never stored in
+    /// [`Recipient::told`] or [`super::ContactState::sending`].
     Acknowledged,
     /// The incident has ended.
     Up,

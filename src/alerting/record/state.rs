@@ -72,8 +72,7 @@ pub struct SubjectState {
     /// every ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat: Option<WallTime>,
-    /// When the run that sent `beat` started, if the job has reported that (M23). A master of
-    /// release 1.0.0 or earlier drops this field when it writes the record.
+    /// When the run that sent `beat` started, if the job has reported that (M23).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_run_started: Option<WallTime>,
     /// An upper bound on the time of the job's last heartbeat. It may be later than the recorded
@@ -142,9 +141,8 @@ impl SubjectState {
 /// The nodes that have ever reached the target of a check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reach {
-    /// The hash of the target, from [`crate::config::CheckPolicy::target`]. It is stored for
-    /// compatibility with release 0.10. A master on that release discards `nodes` unless this hash
-    /// matches the configured target.
+    /// The hash of the target, from [`crate::config::CheckPolicy::target`]. The previous release
+    /// cannot parse a record without this field.
     pub target: u32,
     pub nodes: Arc<[Name]>,
 }

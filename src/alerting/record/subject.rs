@@ -168,8 +168,7 @@ impl fmt::Display for Subject {
 /// | any other subject | its displayed form and a space, such as `"node alpha "` |
 ///
 /// The encoding is unambiguous, because a name is never empty, never contains a tab, and never ends
-/// in a space. Releases before 0.7 mistake a subject that ends in a space for a removed check, and
-/// withdraw its incident.
+/// in a space.
 impl From<Subject> for String {
     fn from(subject: Subject) -> Self {
         match subject {

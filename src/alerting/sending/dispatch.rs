@@ -53,8 +53,7 @@ pub const PERMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// for this long. A new master also waits this long for the results of the attempts that its
 /// predecessor assigned (N2).
 const LOST_AFTER: Duration = Duration::from_secs(5);
-/// How long a voter has to accept (claim) a delivery attempt that the master has assigned to it. A
-/// voter that runs an older release never claims an attempt, and so always runs into this timeout.
+/// How long a voter has to accept (claim) a delivery attempt that the master has assigned to it.
 const CLAIM_WITHIN: Duration = Duration::from_secs(3);
 /// The total time that the voters may spend connecting to a provider. It is divided among all
 /// voters except the last one to try, which gets the normal timeout.

@@ -230,7 +230,7 @@ fn given_up_retry(recipient: &Recipient) -> Option<&Retry> {
 /// Returns whether the last notice for `recipient` was given up, but is scheduled for another try
 /// (N13).
 fn is_revived(recipient: &Recipient) -> bool {
-    // Release 0.6 kept no retry state for a notice that it gave up. If the record has such a
+    // Release 0.6 stored no retry state for a notice that it gave up. If the record has such a
     // notice, try it again.
     if recipient.retry.is_none() {
         return recipient.is_given_up;

@@ -144,7 +144,7 @@ fn neither_an_edit_nor_an_upgrade_ends_an_outage_that_one_node_does_not_see() {
     world.change_check(0, None);
     world.run_for(30);
 
-    // Simulate an upgrade from a release that did not record which nodes have reached a target.
+    // Simulate a stored record that does not list which nodes have reached a target.
     Arc::make_mut(&mut world.committed).states.values_mut().for_each(|it| it.reach = None);
     world.elect(1);
     world.run_for(30);

@@ -17,8 +17,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum LinkRequest {
     /// The sender's probe results. There is no response. The payload is empty, or a JSON list of
-    /// the beats that the sender has published as master, each with the name of its check. Releases
-    /// up to 1.0.0 ignore the payload.
+    /// the beats that the sender has published as master, each with the name of its check.
     Observations(ObservationBatch),
     /// The outcome of a delivery attempt that the sender made, as master or on the master's behalf.
     /// There is no response.

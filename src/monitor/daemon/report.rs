@@ -108,7 +108,7 @@ fn received_beat(
     let recorded = state.beat?;
     let beat = lock(&monitor.received_beats).get(name)?;
     // Only the latest master can know that no later beat has arrived. That master may be unable to
-    // reach this node, or run a release that publishes no beats.
+    // reach this node.
     (beat.term >= view.term && beat.time >= recorded).then_some(beat)
 }
 

@@ -223,8 +223,7 @@ fn send_news(
         session.send_bytes(&peer_link::encode(receipt, &[]))?;
     }
 
-    // The beats are the payload of the first batch. A request of their own would make a peer with
-    // an earlier release respond with an error, which ends the session.
+    // The beats are the payload of the first batch.
     let mut payload = if beats.is_empty() { String::new() } else { json::of(&beats) };
     loop {
         let observations = news.split_off(news.len().saturating_sub(BATCH_MAX));

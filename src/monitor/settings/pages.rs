@@ -3,8 +3,7 @@
 //!
 //! A check appears on its group's page by default, but on the main page only with `public: true`.
 //! The checks on a page for one customer thus do not have `public: true`, and cannot leak onto the
-//! main page. That holds even if the customer's page is removed, the group is misspelled, or a node
-//! runs an older release.
+//! main page. That holds even if the customer's page is removed, or the group is misspelled.
 
 use std::collections::BTreeMap;
 

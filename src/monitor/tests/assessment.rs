@@ -954,13 +954,13 @@ fn a_title_is_the_message_without_its_details() {
     let unreadable = |message: &str| Finding::risk(Code::SecretMissing, message, "repair it");
     let with_title = unreadable("this node cannot read /etc/a: b").with_detail(": no such file");
     assert_eq!(with_title.message, "this node cannot read /etc/a: b: no such file");
-    // An older release sends a finding without a title. The title is then taken from the message,
-    // up to its first colon.
-    let from_older_release = unreadable("this node cannot read /etc/a: no such file");
+    // The title of a finding without a separate detail is taken from the message, up to its first
+    // colon.
+    let without_title = unreadable("this node cannot read /etc/a: no such file");
 
     for (finding, title) in [
         (with_title, "charlie cannot read /etc/a: b"),
-        (from_older_release, "charlie cannot read /etc/a"),
+        (without_title, "charlie cannot read /etc/a"),
     ] {
         let finding = finding.on("charlie");
         let mut scene = Scene::changed(|it| it.report("charlie").findings.push(finding));

@@ -1,7 +1,5 @@
 //! Tests of how the incident record is encoded, and replicated as an attachment to cluster.yaml.
 
-use base64ct::{Base64, Encoding};
-use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate_alerting::config::CHECKS_MAX;
 use quorate_alerting::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
 use quorate_monitor::daemon::stored_record::{decode_record, encode_record};
@@ -13,7 +11,7 @@ use quorate_wire::patch;
 
 use test_common::sample::document;
 
-/// An encoded incident record in which every field is set, in the format of release 0.5.
+/// An encoded incident record in which every field is set, as release 0.5 has stored it.
 const STORED: &str = include_str!("incident-record");
 
 #[test]
@@ -90,19 +88,4 @@ fn each_attached_record_survives_changes_to_other_records_and_to_cluster_yaml() 
     assert_eq!(named(&without, "later"), Ok(Some(["unknown".to_owned(), "here".to_owned()])));
     assert_eq!([named(&without, "count"), named(&without, "other")], [Ok(Some(7)), Ok(None)]);
     assert!(named::<String>(&without, "count").is_err());
-}
-
-/// R94
-#[test]
-fn an_older_release_can_read_an_incident_record_that_named_records_follow() {
-    for last_number in [0, 1, 22, 333, 4444] {
-        let record = Record { last_number, ..Record::default() };
-        let plain = attach(&document("#"), encode_record(&record).as_ref()).unwrap();
-        let both = with_named(&plain, "count", &last_number).unwrap();
-
-        // Decode the attachment in the same way as `decode_record` of releases 0.5.0 to 0.6.2.
-        let packed = Base64::decode_vec(both.attached().unwrap()).unwrap();
-        let json = decompress_to_vec_zlib(&packed).unwrap();
-        assert_eq!(serde_json::from_slice::<Record>(&json).unwrap(), record);
-    }
 }

@@ -1,4 +1,4 @@
-//! Tests that JSON reports from earlier and later releases can be parsed.
+//! Tests that JSON reports with unknown values or missing fields can be parsed.
 
 use quorate_monitor::formats::{CheckReport, ReportedState};
 use serde_json::{from_value, json, to_value};
@@ -16,7 +16,7 @@ fn an_unknown_state_from_a_later_release_survives_a_round_trip() {
 }
 
 #[test]
-fn a_report_from_an_earlier_release_without_a_severity_gets_an_empty_one() {
+fn a_report_without_a_severity_gets_an_empty_one() {
     let mut sent = to_value(CheckReport::default()).unwrap();
     sent.as_object_mut().unwrap().remove("severity").unwrap();
     let report: CheckReport = from_value(sent).unwrap();

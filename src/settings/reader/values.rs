@@ -1,9 +1,9 @@
 //! Reads a `Field` as a single value: a string, number, boolean, duration, time, keyword, address
 //! or path.
 //!
-//! Some methods accept spellings that earlier releases reject. They must report the canonical
-//! spelling to `Field::respell`, so that it is stored instead. The methods named `as_*` and `is_*`
-//! only inspect the value, and report nothing.
+//! Some methods accept alternative spellings. They must report the canonical spelling to
+//! `Field::respell`, so that it is stored instead. The methods named `as_*` and `is_*` only inspect
+//! the value, and report nothing.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};

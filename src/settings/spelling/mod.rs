@@ -3,8 +3,8 @@
 //!
 //! Each accepted spelling has exactly one meaning. It is converted to the canonical form, which the
 //! code calls the *usual* spelling, before the settings are read. Only the canonical form is
-//! stored, so that earlier releases can read it. Keys are renamed first, then values are
-//! normalized, and finally related keys are combined:
+//! stored. Keys are renamed first, then values are normalized, and finally related keys are
+//! combined:
 //!
 //! ```text
 //! url: shop.lan   ─ keys ─►  http: shop.lan  ─ values ─►  http: http://shop.lan  ─ combined ─┐

@@ -14,8 +14,8 @@ const PERIODS: [(&str, &str); 6] = [
     ("yearly", "366d"),
 ];
 
-/// Converts a named period such as `daily` to a duration. Also converts weeks to days, because
-/// earlier releases do not accept the unit `w`.
+/// Converts a named period such as `daily` to a duration. Also converts weeks to days, because the
+/// unit `w` is not canonical.
 pub(super) fn period(text: &str) -> Option<String> {
     let named = PERIODS.iter().find(|(word, _)| word.eq_ignore_ascii_case(text.trim()));
     if let Some((_, usual)) = named {

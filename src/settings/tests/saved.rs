@@ -1,5 +1,5 @@
 //! Tests that the way in which people, editors and programs save a file does not change its
-//! meaning, and that the stored form uses only spellings that earlier releases accept.
+//! meaning, and that the stored form uses only canonical spellings.
 
 use quorate_protocol::types::Position;
 use quorate_settings::node::NodeSettings;
@@ -49,8 +49,8 @@ fn a_document_that_was_committed_with_other_line_ends_keeps_its_hash() {
     assert_ne!(cluster::hash(&windows), cluster::hash(SHOP));
 }
 
-/// Pairs of a line as people type it, and the same line as it is stored so that release 0.2.0 can
-/// read it. That release has these restrictions:
+/// Pairs of a line as people type it, and the same line as it is stored. The canonical spelling
+/// follows these rules:
 ///
 /// - The only keywords are `lan`, `default`, `wan`, `never`, `true` and `false`.
 /// - Roles and policies are in lower case with hyphens.
@@ -97,7 +97,7 @@ const SPELLINGS: [(&str, &str); 22] = [
 ];
 
 #[test]
-fn typed_values_are_stored_in_the_spelling_that_earlier_releases_accept() {
+fn typed_values_are_stored_in_the_canonical_spelling() {
     let head = "cluster: shop\nid: \"7d1c0000000000000000000000000001\"\n";
     let nodes = &SHOP[SHOP.find("nodes:").unwrap()..];
     // In `SPELLINGS`, `SHA256:S` is short for a whole hash.

@@ -21,9 +21,8 @@ pub(crate) fn rewrite(
     file: &str,
     wanted: &YamlNode,
 ) -> Result<YamlText, ConfigError> {
-    let problem =
-        ConfigError::new(file, "earlier releases do not accept the spelling of this entry")
-            .hint("write its keys and values as the manual does, or remove the comments within it");
+    let problem = ConfigError::new(file, "cannot rewrite this entry in its canonical spelling")
+        .hint("write its keys and values as the manual does, or remove the comments within it");
 
     let mut current = text.clone();
     for _ in 0..ROUNDS_MAX {

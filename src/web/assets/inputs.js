@@ -161,7 +161,7 @@ function inputFor(key, value, suggestions) {
   return key.name === 'logo' ? imageInput(value) : textInput(key, value, suggestions);
 }
 
-/** At a shared address, the declarations may be those of an older release, which has no labels. */
+/** A key that declares no label is shown by its name. */
 export const labelOf = key => key.label ?? sentence(key.name.replaceAll('_', ' '));
 
 /** The help that follows from what the manual says about a key. */

@@ -127,7 +127,7 @@ impl QuorumAlerter {
                 Ok((LinkAnswer::Quorum(Some(peer_alert)), _)) => {
                     self.monitor.merge_quorum_alert(peer_alert);
                 }
-                // The peer has no alert, or its release does not support such alerts.
+                // The peer has no alert.
                 Ok(_) => {}
                 Err(why) => {
                     repeated(Level::Info, format!("cannot share the quorum alert: {why}"));

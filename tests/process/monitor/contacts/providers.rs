@@ -356,8 +356,8 @@ fn pagerduty_keys_are_stable_across_releases_and_a_failing_contact_is_a_warning(
     let fields = |request: &Request| {
         ["/event_action", "/dedup_key", "/payload/severity"].map(|at| request.text(at))
     };
-    // The middle column is the `dedup_key`, as release 0.6.2 computes it. It must not change, or a
-    // later release could not acknowledge or resolve an alert that 0.6.2 triggered.
+    // The middle column is the `dedup_key`. It must never change, or an alert that was triggered
+    // before an upgrade could not be acknowledged or resolved after it.
     let expected = [
         ["trigger", "f7cbc1eb5a6f-7", "critical"],
         ["acknowledge", "f7cbc1eb5a6f-7", ""],

@@ -58,8 +58,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
     };
 
     // Build notices about problems that the cluster has detected in itself, which are called
-    // *findings*. `untitled` is a finding without a title, as a master of an older release would
-    // create it.
+    // *findings*. `untitled` is a finding without a title, as a stored incident may be.
     let unready = |notice| {
         let id = Subject::Finding("service-not-ready of web".into());
         with_subject(notice, id, Some("bravo is not eligible to run web"))
@@ -77,7 +76,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
     let cases = [
         ("a finding", vec![unready(down(1))]),
         ("its end", vec![unready(up(1))]),
-        ("from an older master", vec![untitled.clone()]),
+        ("without a title", vec![untitled.clone()]),
         ("two findings", vec![unready(down(1)), untitled]),
         ("a service is back", vec![service.clone()]),
         ("a quorum is back", vec![quorum(1, "alpha"), quorum(2, "bravo"), service]),
