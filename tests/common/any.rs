@@ -228,7 +228,7 @@ impl<'a> Any<'a> {
             is_electable: self.is_so(),
             is_stopping: self.is_so(),
             is_defunct: self.is_so(),
-            undo: self.is_so().then(|| self.undo_report()),
+            undo: self.undo_report(),
             is_healthy: self.is_so(),
             freshness: self.is_so().then(|| self.number()),
             age: self.span(),
@@ -338,7 +338,7 @@ impl<'a> Any<'a> {
         VoteRequest {
             term: Term(self.number()),
             position: self.position(),
-            hash: self.is_so().then(|| self.hash()),
+            hash: self.hash(),
             storage: self.storage(),
             nonce: Nonce(self.number()),
             release: self.is_so().then_some(released),
@@ -476,7 +476,7 @@ impl<'a> Any<'a> {
             13 => Message::Handover(Handover {
                 nonce: Nonce(self.number()),
                 to: self.maybe_name(),
-                is_forced: self.is_so().then(|| self.is_so()),
+                is_forced: self.is_so(),
             }),
             14 => Message::Edit(Edit {
                 term: Term(self.number()),

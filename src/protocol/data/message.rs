@@ -87,22 +87,20 @@ pub struct PeerState {
     /// not send this field.
     #[serde(default, rename = "stopping", skip_serializing_if = "encoding::is_false")]
     pub is_stopping: bool,
-    /// Whether the sender has cleaned up after its last mastership (R84). Nodes before 0.7 do not
-    /// send this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undo: Option<UndoReport>,
+    /// Whether the sender has cleaned up after its last mastership (R84).
+    pub undo: UndoReport,
     /// Whether the sender's disk has failed, so that it can neither clean up nor become master
     /// (R290). Nodes up to 0.11 do not send this field.
     #[serde(default, rename = "defunct", skip_serializing_if = "encoding::is_false")]
     pub is_defunct: bool,
-    /// Whether the sender is healthy (R69). quorate 0.1 does not send this field.
-    #[serde(rename = "healthy", default = "encoding::yes")]
+    /// Whether the sender is healthy (R69).
+    #[serde(rename = "healthy")]
     pub is_healthy: bool,
     /// How up to date the sender's application data is. A higher value means newer data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freshness: Option<u64>,
     /// How long the sender's daemon has been running.
-    #[serde(default, rename = "age_ns", with = "encoding::nanoseconds")]
+    #[serde(rename = "age_ns", with = "encoding::nanoseconds")]
     pub age: Duration,
     /// The master to which the sender has given a promise that is still valid. An active master
     /// names itself.
@@ -196,9 +194,8 @@ pub struct VoteRequest {
     pub term: Term,
     /// The term and version of the candidate's cluster.yaml (R8).
     pub position: Position,
-    /// The hash of the candidate's cluster.yaml. quorate 0.1 does not send this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hash: Option<Hash>,
+    /// The hash of the candidate's cluster.yaml.
+    pub hash: Hash,
     /// The disk that holds the candidate's own vote.
     pub storage: StorageId,
     /// Identifies the request, and is repeated in the reply.
@@ -451,10 +448,10 @@ pub struct Handover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
     /// Whether the transfer is forced, so that the successor's data may be older than the master's.
-    /// `None` means that the sender runs an older quorate, which knows neither this field nor the
-    /// refusal `DataBehind`.
-    #[serde(default, rename = "forced", skip_serializing_if = "Option::is_none")]
-    pub is_forced: Option<bool>,
+    /// The flag is sent even if it is false, because the previous release treats a request without
+    /// it as forced.
+    #[serde(default, rename = "forced")]
+    pub is_forced: bool,
 }
 
 /// The reply to a `Handover`. It reports that the handover has begun, or why the master has
@@ -582,10 +579,9 @@ impl HandoverRefusal {
                 "maintenance stops everything, so no node acts as master: quorate maintenance off \
                  ends it",
             ),
-            Self::NotUndone => format!(
-                "the master could not clean up, and {target} has no fence hook or is too old to \
-                 use it"
-            ),
+            Self::NotUndone => {
+                format!("the master could not clean up, and {target} has no fence hook")
+            }
             Self::NoFence => String::from(
                 "a former master has not cleaned up, and is not fenced yet: quorate status names \
                  it; switch it off or clean up there, then run quorate fence-confirm NODE",

@@ -114,13 +114,11 @@ pub struct PeerStatus {
     /// Whether the peer can vote at present.
     pub is_vote_ready: Option<bool>,
     /// Whether the peer has cleaned up after its last mastership. `None` if the peer is
-    /// unreachable, or is older than quorate 0.7.
+    /// unreachable.
     pub undo: Option<UndoState>,
     /// The cleanup state in the peer's last report, even if the peer has become unreachable since.
     ///
-    /// The state is `Pending` while any process that the peer ran as master is alive. Nodes before
-    /// 0.7 report no cleanup state, so such a peer counts as `Done` as soon as those processes are
-    /// dead.
+    /// The state is `Pending` while any process that the peer ran as master is alive.
     pub last_undo: Option<UndoState>,
     /// Whether the peer's last report says that its disk has failed, so that it can neither clean
     /// up nor become master (R290).

@@ -339,11 +339,9 @@ impl Node {
     ) -> VoteReply {
         // The candidate's cluster.yaml conflicts with this node's if it has the same term and
         // version, but a different hash. The reply then lists the voters in this node's file, to
-        // warn the candidate that they could elect a rival master. A request without a hash never
-        // conflicts.
-        let hash = request.hash.unwrap_or(self.state.durable().accepted.hash);
+        // warn the candidate that they could elect a rival master.
         let has_conflict =
-            self.state.compare(from, request.position, hash, now) == Relation::Conflict;
+            self.state.compare(from, request.position, request.hash, now) == Relation::Conflict;
         let durable = self.state.durable();
         let voters = durable.accepted.config.members.voters().map(|member| member.id.clone());
 

@@ -149,7 +149,7 @@ impl Node {
             }
             TransferRoute::ForwardTo(recipient) => {
                 let nonce = self.state.nonce();
-                let handover = Handover { nonce, to, is_forced: Some(is_forced) };
+                let handover = Handover { nonce, to, is_forced };
                 self.state.send(&recipient, Message::Handover(handover));
                 Ok(Some(nonce))
             }
@@ -460,15 +460,11 @@ impl Node {
 
         let is_for_me = request.to.as_ref() == Some(&self.state.me);
         let begun = if is_for_me && !self.is_acting() && self.cluster_view.master.is_none() {
-            self.stand_for_client(now, request.is_forced == Some(true))
+            self.stand_for_client(now, request.is_forced)
         } else {
             let asker = EditOrigin::Peer(from.clone(), request.nonce);
             let plan = Plan::asked(asker, request.to.clone(), StopReason::TransferAsked, now);
-            // A request without `is_forced` comes from an older node, which could not decode the
-            // refusal `DataBehind`. Treat such a request as forced, so that this refusal is never
-            // sent.
-            let is_forced = request.is_forced != Some(false);
-            match self.plan_handover(now, Plan { is_forced, ..plan }) {
+            match self.plan_handover(now, Plan { is_forced: request.is_forced, ..plan }) {
                 // `advance_plan` sends the reply when the handover begins or is refused.
                 Ok(()) => return,
                 Err(why) => Err(why),

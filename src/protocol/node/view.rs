@@ -181,7 +181,7 @@ fn peer(state: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         position: presence.map(|presence| presence.position),
         term: presence.map(|presence| presence.term),
         is_vote_ready: reachable.map(|peer| peer.presence.is_vote_ready),
-        undo: reachable.and_then(|peer| peer.presence.undo).map(|report| report.state),
+        undo: reachable.map(|peer| peer.presence.undo.state),
         last_undo: presence.map(last_undo),
         is_defunct: presence.is_some_and(|presence| presence.is_defunct),
         release: state.safety.releases.get(&member.id).copied(),
@@ -227,7 +227,7 @@ fn unwritable_voter(node: &Node, now: Moment) -> Option<NodeId> {
 /// Returns the cleanup state from a peer's last report. If the peer is still stopping the programs
 /// that it ran as master, the cleanup counts as unfinished, even if the peer reports it as done.
 fn last_undo(presence: &PeerState) -> UndoState {
-    let reported = presence.undo.unwrap_or_default().state;
+    let reported = presence.undo.state;
     if presence.is_stopping { reported.and(UndoState::Pending(Term::default())) } else { reported }
 }
 

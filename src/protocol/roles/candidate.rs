@@ -163,7 +163,7 @@ impl Candidate {
         VoteRequest {
             term: self.term,
             position: accepted.position,
-            hash: Some(accepted.hash),
+            hash: accepted.hash,
             storage: identity.storage,
             nonce: self.nonce,
             release: self.release.as_deref().cloned(),

@@ -423,7 +423,7 @@ fn follow(state: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     {
         let nonce = state.nonce();
         let to = Some(state.me.clone());
-        state.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
+        state.send(from, Message::Handover(Handover { nonce, to, is_forced: false }));
     }
 
     // Give the promise, for the length that the heartbeat requests (R24).

@@ -411,7 +411,7 @@ impl NodeState {
             is_vote_ready: self.is_vote_ready(now),
             is_electable: self.is_electable(now),
             is_stopping: self.safety.activity.is_stopping(),
-            undo: Some(self.undo_report()),
+            undo: self.undo_report(),
             is_defunct: self.is_defunct(now),
             is_healthy: self.fitness.is_fit(),
             freshness: self.freshness(),

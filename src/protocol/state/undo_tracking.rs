@@ -63,7 +63,7 @@ impl NodeState {
     /// Returns whether peer `id` has a `fence` hook, so that it would fence this node before
     /// starting its services.
     pub(crate) fn is_fenced_by(&self, id: &NodeId) -> bool {
-        self.peers.get(id).and_then(|peer| peer.presence.undo).is_some_and(|it| it.has_fence)
+        self.peers.get(id).is_some_and(|peer| peer.presence.undo.has_fence)
     }
 
     /// Returns whether some former master other than `successor` is reachable and still cleaning
@@ -73,13 +73,13 @@ impl NodeState {
         let reachable = others.filter_map(|id| self.peers.heard(id, now, self.dead_after()));
         // Do not wait for a peer that can never finish its cleanup because its disk has failed.
         let mut awaited = reachable.filter(|peer| !peer.presence.is_defunct);
-        awaited.any(|peer| peer.presence.undo.is_some_and(|it| it.state != UndoState::Done))
+        awaited.any(|peer| peer.presence.undo.state != UndoState::Done)
             && self.keeps(Rule::NoMoveBesideHolder)
     }
 
     /// Raises an alarm if peer `id` reports that it failed to clean up after being master.
     pub(crate) fn on_peer_undo(&mut self, id: &NodeId, presence: &PeerState, now: Moment) {
-        if let Some(term) = presence.undo.and_then(|report| report.state.failed_term()) {
+        if let Some(term) = presence.undo.state.failed_term() {
             self.alarm(Alarm::NotUndone { node: id.clone(), term }, now);
         }
     }

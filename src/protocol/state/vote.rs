@@ -148,11 +148,7 @@ impl VoteContext<'_> {
     /// copy, or newer. The winner's copy will replace all others.
     fn check_document(&self, request: &VoteRequest) -> Result<(), VoteRefusal> {
         let mine = &self.durable.accepted;
-
-        // The first version of quorate sends no hash. Assume then that the candidate's
-        // configuration does not conflict with this node's.
-        let hash = request.hash.unwrap_or(mine.hash);
-        let relation = register::relation(mine, request.position, hash);
+        let relation = register::relation(mine, request.position, request.hash);
         #[cfg(test)]
         let relation = mutant::relation_in_vote(self.mutation, relation);
         match relation {

@@ -10,6 +10,7 @@ use crate::message::{
 };
 use crate::tests::sim::configs;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
+use crate::undo::UndoReport;
 
 /// A document position that is implausibly far ahead of any real one.
 const AHEAD: Position = Position { term: Term(u64::MAX), version: u64::MAX };
@@ -24,7 +25,7 @@ fn presence(sender: usize, term: Term) -> PeerState {
         is_electable: true,
         is_stopping: false,
         is_defunct: false,
-        undo: None,
+        undo: UndoReport::default(),
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
@@ -186,7 +187,7 @@ fn a_forged_release_does_not_end_the_promise_to_the_master() {
     let request = VoteRequest {
         term: Term(2),
         position: cluster.disk(B).accepted.position,
-        hash: None,
+        hash: cluster.disk(B).accepted.hash,
         storage: configs::storage(B),
         nonce: Nonce(7),
         release: Some(Released {

@@ -10,6 +10,7 @@ use crate::status::CurrentRole;
 use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 use crate::types::Term;
+use crate::undo::UndoReport;
 
 fn transfer_to(node: usize) -> ClientRequest {
     ClientRequest::Transfer { to: Some(configs::name(node)) }
@@ -459,7 +460,7 @@ fn heartbeat_ack(cluster: &TestCluster, from: usize, term: Term, sequence: u64) 
         is_electable: true,
         is_stopping: false,
         is_defunct: false,
-        undo: None,
+        undo: UndoReport::default(),
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,

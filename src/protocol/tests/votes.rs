@@ -31,7 +31,7 @@ fn vote_request() -> VoteRequest {
     VoteRequest {
         term: Term(6),
         position: Position { term: Term(4), version: 7 },
-        hash: Some(record().accepted.hash),
+        hash: record().accepted.hash,
         storage: configs::storage(B),
         nonce: Nonce(1),
         release: None,
@@ -153,14 +153,10 @@ fn a_candidate_with_an_older_configuration_gets_no_vote() {
 #[test]
 fn a_candidate_with_a_different_configuration_at_the_same_position_gets_no_vote() {
     let mut request = vote_request();
-    request.hash = Some(Hash([9; 32]));
+    request.hash = Hash([9; 32]);
     let at = record().accepted.position;
     assert_eq!(verdict(&record(), &request), Err(VoteRefusal::PositionConflict { at }));
 
-    request.hash = None;
-    assert_eq!(verdict(&record(), &request), Ok(()), "the first version of quorate sends no hash");
-
-    request = VoteRequest { hash: Some(Hash([9; 32])), ..vote_request() };
     request.position.version += 1;
     assert_eq!(verdict(&record(), &request), Ok(()), "a newer version may have another hash");
 }

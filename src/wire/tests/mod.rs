@@ -23,7 +23,7 @@ use std::time::Duration;
 use quorate_protocol::durable::{Durable, Identity};
 use quorate_protocol::fitness::{Unfitness, sendable};
 use quorate_protocol::message::{
-    Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState, Released, VoteRefusal,
+    Fetch, Handover, HandoverRefusal, HandoverReply, Message, Offer, Released, VoteRefusal,
 };
 use quorate_protocol::placement::outages::DOWN_NAMES_BYTES_MAX;
 use quorate_protocol::types::{ClusterId, Nonce, Position, Term};
@@ -132,44 +132,18 @@ fn an_unknown_reason_for_unfitness_is_decoded_as_broken() {
     assert_eq!(read(r#"{"reason":"overheated","degrees":90}"#), Unfitness::Broken);
 }
 
+/// The previous release treats a request without the flag as forced.
 #[test]
-fn a_beat_without_the_healthy_field_is_decoded_as_healthy() {
-    let presence = Any::from_seed(6).presence();
-    let encoded = String::from_utf8(encode(&Message::Beat(presence.clone()))).unwrap();
-    let healthy_field = format!("\"healthy\":{},", presence.is_healthy);
-    assert!(encoded.contains(&healthy_field), "{encoded}");
-
-    // The oldest release of quorate does not send `is_healthy`. A message without it must decode as
-    // healthy.
-    let outcome = read_text(&encoded.replace(&healthy_field, ""));
-    assert_eq!(outcome, Ok(Message::Beat(PeerState { is_healthy: true, ..presence })));
+fn a_handover_that_is_not_forced_still_carries_the_flag() {
+    let handover = Handover { nonce: Nonce(1), to: None, is_forced: false };
+    assert_eq!(serde_json::to_value(handover).unwrap()["forced"], false);
 }
 
 #[test]
-fn a_standby_refusal_is_sent_as_held_off_which_the_first_release_understands() {
+fn a_standby_refusal_is_sent_as_held_off() {
     let reply = |why| HandoverReply { nonce: Nonce(1), begun: Err(why) };
     let encoded = encode(&Message::HandoverReply(reply(HandoverRefusal::Standby)));
     assert_eq!(read(&encoded), Ok(Message::HandoverReply(reply(HandoverRefusal::HeldOff))));
-}
-
-#[test]
-fn vote_messages_of_the_first_release_are_decoded() {
-    // The oldest release of quorate sends neither `hash` in a vote request nor `rivals` in a reply.
-    // Such messages must still be decoded.
-    let position = r#""position":{"term":0,"version":1}"#;
-    let storage = "7".repeat(32);
-    let vote = format!(r#"{{"vote":{{"term":1,{position},"storage":"{storage}","nonce":5}}}}"#);
-    let outcome = read_text(&vote);
-    assert!(
-        matches!(&outcome, Ok(Message::Vote(request)) if request.hash.is_none()),
-        "{outcome:?}"
-    );
-
-    let rest = format!(r#""term":0,{position},"storage":"{storage}","verdict":"granted""#);
-    let outcome = read_text(&format!(r#"{{"vote-reply":{{"candidacy":1,"nonce":5,{rest}}}}}"#));
-    let is_read =
-        matches!(&outcome, Ok(Message::VoteReply(vote_reply)) if vote_reply.rivals.is_none());
-    assert!(is_read, "{outcome:?}");
 }
 
 /// H16

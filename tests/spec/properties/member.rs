@@ -32,6 +32,7 @@ use quorate_protocol::message::{
 };
 use quorate_protocol::node::Node;
 use quorate_protocol::types::{Moment, NodeId, Position, RequestId, StorageId, Term};
+use quorate_protocol::undo::UndoReport;
 use quorate_settings::cluster;
 use quorate_wire::codec::{decode, encode, hash_of};
 
@@ -432,7 +433,7 @@ impl Harness {
             is_electable: true,
             is_stopping: false,
             is_defunct: false,
-            undo: None,
+            undo: UndoReport::default(),
             is_healthy: true,
             freshness: None,
             age: Duration::ZERO,

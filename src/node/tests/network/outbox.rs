@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_node::network::outbox::{CAPACITY, Outbox};
 use quorate_protocol::message::{Fetch, Message, Offer, PeerState, Release};
 use quorate_protocol::types::{Moment, Position, StorageId, Term};
+use quorate_protocol::undo::UndoReport;
 
 use test_common::sample::document;
 
@@ -24,7 +25,7 @@ fn beat(term: u64) -> Message {
         is_electable: true,
         is_stopping: false,
         is_defunct: false,
-        undo: None,
+        undo: UndoReport::default(),
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,

@@ -587,12 +587,8 @@ impl Master {
             }
         }
 
-        if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker
-            // Tell the peer that requested the handover why it was cancelled. Older versions of
-            // quorate cannot decode this reply, so they get none, and just see this node become
-            // master again. Their state reports lack the `undo` field, which identifies them.
-            && state.peers.get(&asker).is_some_and(|peer| peer.presence.undo.is_some())
-        {
+        // Tell the peer that requested the handover why it was cancelled.
+        if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker {
             let reply = HandoverReply { nonce, begun: Err(why.clone()) };
             state.send(&asker, Message::HandoverReply(reply));
         }

@@ -37,6 +37,7 @@ use crate::tests::test_cluster::{A, B, C, TestCluster};
 use crate::tests::{automatic_moves, failed_runs, fitness, stop_order, undoing};
 use crate::timing::Timing;
 use crate::types::{Hash, Nonce, Position, Term};
+use crate::undo::UndoReport;
 
 const D: usize = 3;
 const E: usize = 4;
@@ -556,7 +557,7 @@ fn peer_state(stage: &TestCluster, node: usize) -> PeerState {
         is_electable: true,
         is_stopping: false,
         is_defunct: false,
-        undo: None,
+        undo: UndoReport::default(),
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
@@ -579,7 +580,7 @@ fn vote_request(
     let record = stage.disk(node);
     let storage = record.identity.storage;
     let position = record.accepted.position;
-    let hash = Some(record.accepted.hash);
+    let hash = record.accepted.hash;
     Message::Vote(VoteRequest {
         term,
         position,
@@ -737,7 +738,7 @@ fn another_document_asks(mut stage: TestCluster) {
     stage.crash(A);
     stage.await_that("the promise of b has expired", |stage| stage.status(B).promise.is_none());
 
-    stage.deliver(B, C, Message::Vote(VoteRequest { hash: Some(Hash([9; 32])), ..asked }));
+    stage.deliver(B, C, Message::Vote(VoteRequest { hash: Hash([9; 32]), ..asked }));
     stage.run_for(Duration::from_millis(2));
 
     let is_given = stage.disk(B).vote == Some(configs::name(C));

@@ -9,6 +9,7 @@ use quorate_protocol::message::{
     AppendAck, Heartbeat, HeartbeatAck, Message, PeerState, VoteReply, VoteRequest, VoterDecision,
 };
 use quorate_protocol::types::{NodeId, Term};
+use quorate_protocol::undo::UndoReport;
 use quorate_settings::cluster::parse_agreed;
 use quorate_system::clock;
 use quorate_wire::hello::Hello;
@@ -56,7 +57,7 @@ impl Actor {
             is_electable: false,
             is_stopping: false,
             is_defunct: false,
-            undo: None,
+            undo: UndoReport::default(),
             is_healthy: true,
             freshness: None,
             age: std::time::Duration::ZERO,

@@ -66,7 +66,7 @@ fn implausibly_high_terms_are_rejected_with_an_alarm() {
         let vote_request = VoteRequest {
             term,
             position,
-            hash: None,
+            hash: actor.document.hash,
             storage: actor.identity.storage,
             nonce: Nonce(term.0),
             release: None,
@@ -207,7 +207,7 @@ fn a_flood_of_pre_votes_does_not_delay_the_daemons() {
         Message::PreVote(VoteRequest {
             term: Term(scene.term().0 + 1),
             position: actor.document.position,
-            hash: Some(actor.document.hash),
+            hash: actor.document.hash,
             storage: actor.identity.storage,
             nonce: Nonce(nonce),
             release: None,
