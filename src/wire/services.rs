@@ -107,17 +107,13 @@ pub struct FileNames {
     pub in_force: BTreeSet<String>,
     /// The services that every node needs in order to be master; see [`ServiceRecord::required`].
     pub required: BTreeSet<String>,
-    /// The digest of the definition that the cluster wants for each service. Release 0.10 does not
-    /// send this field.
-    #[serde(default)]
+    /// The digest of the definition that the cluster wants for each service.
     pub wanted: WantedDigests,
     /// For each service, the nodes that have the definition that the cluster wants.
-    #[serde(default)]
     pub sources: BTreeMap<String, BTreeSet<String>>,
     /// The origin of each service file that is newer than the answering node's copy. Maps the
     /// service's name to the follower on which a user created that file. See
     /// [`WantedService::tried_on`].
-    #[serde(default)]
     pub tried_on: BTreeMap<String, String>,
 }
 
@@ -138,16 +134,9 @@ pub enum RunnerOrder {
     Restart(String),
     /// Informs the runner that the service `name` has passed `quorate service test`. `digest`
     /// identifies the tested version of the service file.
-    ///
-    /// A runner of release 0.10 would disconnect on receiving this order. So the daemon sends it
-    /// only to a runner that has reported a [`LocalService::last_failure`], which shows that the
-    /// runner is newer.
     Proven { name: String, digest: String },
     /// Orders the runner to stop the steps of the named service, after `quorate service test` has
     /// failed to stop them.
-    ///
-    /// An older runner would disconnect on receiving this order. So the daemon sends it only to a
-    /// runner that has reported [`Holdings`], which shows that the runner is new enough.
     StopSteps(String),
     /// Asks for the text of the service file `name`. The runner answers with a
     /// `RunnerMessage::Text` that has the same `number`.

@@ -24,8 +24,7 @@ const PING_WITHIN: Duration = Duration::from_secs(5);
 impl State {
     /// Returns whether the service runner has yet to answer the latest ping.
     fn awaits_ping(&self) -> bool {
-        let echoed = self.last_report.as_ref().and_then(|it| it.ping);
-        echoed.is_some_and(|echoed| echoed != self.ping_number)
+        self.last_report.as_ref().is_some_and(|report| report.ping != self.ping_number)
     }
 
     /// Returns whether the service runner has missed the deadline for answering the latest ping.

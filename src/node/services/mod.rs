@@ -378,10 +378,6 @@ impl Services {
         if state.tested_service(&name, digest)?.state == ServiceState::Running {
             return Err("this node runs the service".into());
         }
-        // A runner that omits `holdings` from its report is too old to know the order `StopSteps`.
-        if state.last_report.as_ref().is_none_or(|it| it.holdings.is_none()) {
-            return Err(OLDER_RUNNER.into());
-        }
 
         self.order(&mut state, RunnerOrder::StopSteps(name))
     }
@@ -399,10 +395,7 @@ impl Services {
         let mut state = self.lock();
         let service = state.tested_service(name, &digest)?;
         if service.last_failure.is_none() {
-            // Without a `last_failure`, there is normally nothing to clear. But if `has_failed_run`
-            // is set, the service has failed under an older runner, which neither reports
-            // `last_failure` nor can clear a failure.
-            return if service.has_failed_run { Err(OLDER_RUNNER.into()) } else { Ok(()) };
+            return Ok(());
         }
         if service.trial_ms.is_some_and(|needed| worked_ms < needed) {
             return Err("the trial was too short to outlive it: repeat the command".into());

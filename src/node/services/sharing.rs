@@ -40,12 +40,6 @@ impl Services {
         if let PeerAnswer::ServiceFiles(answer) = answer {
             return Ok(answer);
         }
-
-        // `Refused` means that the peer does not know this request. A peer that knows it reports
-        // failures as `Unavailable`.
-        if matches!(answer, PeerAnswer::Refused(_)) {
-            return Err(format!("{node} needs quorate 0.10.0 or later to send service files"));
-        }
         Err(answer.into_failure())
     }
 
@@ -133,10 +127,8 @@ impl Services {
         *number += 1;
 
         let mut state = self.lock();
-        // A runner of release 0.9 does not know the order `SendText`. It would disconnect and stop
-        // its services, so do not send it the order. Such a runner's report has no `ping` field.
-        if state.last_report.as_ref().ok_or(NO_RUNNER)?.ping.is_none() {
-            return Err("the service runner needs quorate 0.10.0 or later".into());
+        if state.last_report.is_none() {
+            return Err(NO_RUNNER.into());
         }
 
         // If the queue is full, the order is dropped, and the wait below times out.

@@ -116,8 +116,8 @@ pub struct RunnerReport {
     pub position: Option<String>,
     /// The daemon's reload counter (`Situation::reloads`) at the last read of the service files.
     pub reloads: Option<u64>,
-    /// The echo of the last [`Situation::ping`]. Runners of version 0.9 do not send it.
-    pub ping: Option<u64>,
+    /// The echo of the last [`Situation::ping`].
+    pub ping: u64,
     /// What would have to be stopped if the runner died. It is filled in when the report is sent.
     /// Runners of version 0.10 do not send it.
     pub holdings: Option<Holdings>,

@@ -194,7 +194,7 @@ impl Machine {
             needs_cleanup,
             position,
             reloads: self.files.loaded,
-            ping: Some(self.situation.ping),
+            ping: self.situation.ping,
             ..RunnerReport::default()
         }
     }
