@@ -15,8 +15,6 @@
 //! could swap the names back, and the half-written file would be called `state`. When in doubt, the
 //! writer creates a new spare file instead of overwriting the old one.
 //!
-//! Older releases use no spare file. They remove `unfinished` as a leftover and continue.
-//!
 //! Space cannot be reserved on two kinds of file system. Copy-on-write file systems (btrfs, ZFS,
 //! bcachefs) write to new blocks even if the old ones are reserved. On file systems that cannot
 //! exchange two names, every record is written to a new file.

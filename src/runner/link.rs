@@ -164,9 +164,6 @@ impl DaemonLink {
 
     /// Sets `holdings`, the resources that would have to be cleaned up if the runner died. Sends a
     /// report immediately if they have changed.
-    ///
-    /// The holdings are sent inside the report and not as a message of their own, because a daemon
-    /// of release 0.10 disconnects when it receives an unknown kind of message.
     pub(super) fn set_holdings(&mut self, holdings: Holdings) {
         if self.holdings.as_ref() != Some(&holdings) {
             self.holdings = Some(holdings);

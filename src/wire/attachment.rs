@@ -13,8 +13,7 @@
 //! JSON object. Both are encoded in base64. Plain JSON would be full of `,` and `:`, and the YAML
 //! parser limits how many of those a file may have.
 //!
-//! Releases before 0.7 know only the incident record. They decode the whole line, and ignore
-//! whatever follows the zlib stream.
+//! An attachment that a release before 0.7 has stored holds only the incident record.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -29,8 +28,8 @@ use serde::de::DeserializeOwned;
 use crate::codec::{BODY_MAX, WireError, hash_of, quoted};
 
 /// The marker that ends the data attached to cluster.yaml, if that data includes named records. A
-/// length precedes the marker. Both use only base64 characters, because releases before 0.7 decode
-/// all the attached data as base64.
+/// length precedes the marker. Both use only base64 characters, so that all the attached data is
+/// one base64 string.
 const NAMED_MARK: &str = "NamedRecords";
 /// The number of hexadecimal digits that give the length of the named records.
 const LENGTH_DIGITS: usize = 8;
@@ -112,8 +111,7 @@ pub fn with_named(
 
     let mut json = serde_json::to_vec(&records).expect("JSON always serializes");
     // Pad the JSON with spaces to a multiple of 3 bytes, so that its base64 form does not end in
-    // `=`. Older releases decode the whole attachment as one base64 string, and would reject a `=`
-    // in the middle.
+    // `=`. The whole attachment is one base64 string, which cannot have a `=` in the middle.
     json.resize(json.len().next_multiple_of(3), b' ');
 
     let incidents = parts(document.attached()).incidents;

@@ -2,19 +2,22 @@
 //! their time as master, such as IP addresses (R165). It is replicated together with cluster.yaml,
 //! as a named record (R94).
 //!
-//! Releases 0.7 to 0.9 store the same facts in two other records. During a rolling upgrade, a node
-//! with one of those releases may become master (an "older master"). So three records are in use:
+//! A master of release 0.7 to 0.9 (an "older master") has stored the same facts in two other
+//! records, which a document may still hold. So there are three records:
 //!
-//! | record | used by |
+//! | record | original author |
 //! |---|---|
-//! | `holders` | this release; the older releases pass it on unchanged |
-//! | `fence` | an older master that has a `fence` hook |
-//! | `not_undone` | an older master that has no `fence` hook |
+//! | `holders` | any master of a later release; an older master left it unchanged |
+//! | `fence` | an older master that had a `fence` hook |
+//! | `not_undone` | an older master that had no `fence` hook |
 //!
 //! `write` stores `holders`, and derives the other two records from it (see `OlderRecords::of`).
 //! `read` derives them again, and compares the result with the stored ones. A difference means that
 //! an older master has changed them. `holders` is then outdated, and `OlderRecords::migrate`
 //! rebuilds it from the other two.
+//!
+//! The previous release reads the records in the same way. So `write` must store all three, or that
+//! release would rebuild `holders` from outdated records, and forget which nodes to fence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,8 +37,8 @@ const NOT_UNDONE: &str = "not_undone";
 /// Returns the record of the nodes that may still hold resources, as stored in `document`. The
 /// record is empty if `document` has none.
 ///
-/// A master of release 0.7 to 0.9 does not update this record, but only the older records `fence`
-/// and `not_undone`. Its changes to those are merged into the result.
+/// Changes that an older master has stored in the records `fence` and `not_undone` are merged into
+/// the result.
 ///
 /// # Errors
 /// One of the records `holders`, `fence` and `not_undone` cannot be decoded.
@@ -50,13 +53,13 @@ pub fn read(document: &Document) -> Result<HolderRecord, String> {
         return Ok(record);
     }
 
-    // The stored `fence` and `not_undone` records are not the ones that this release wrote, so a
-    // master of release 0.7 to 0.9 has changed them. Merge its changes into the record of holders.
+    // The stored `fence` and `not_undone` records are not the ones that this release wrote, so an
+    // older master has changed them. Merge its changes into the record of holders.
     Ok(older.migrate(record, document.position.term))
 }
 
-/// Returns a copy of `document` that contains `record`. For releases 0.7 to 0.9, the same facts are
-/// also stored in the records `fence` and `not_undone`.
+/// Returns a copy of `document` that contains `record`. The same facts are also stored in the
+/// records `fence` and `not_undone`, with which `read` compares it.
 pub fn write(document: &Document, record: &HolderRecord) -> Result<Document, WireError> {
     let OlderRecords { fence, not_undone } = OlderRecords::of(record);
 
@@ -65,14 +68,14 @@ pub fn write(document: &Document, record: &HolderRecord) -> Result<Document, Wir
     with_named(&document, NOT_UNDONE, &not_undone)
 }
 
-/// The two records that releases 0.7 to 0.9 use in place of the record of holders.
+/// The two records that releases 0.7 to 0.9 have stored in place of the record of holders.
 #[derive(PartialEq, Eq, Debug)]
 struct OlderRecords {
     fence: FenceRecord,
     not_undone: NotUndoneRecord,
 }
 
-/// The record that a master of release 0.7 to 0.9 keeps if it has a `fence` hook.
+/// The record that an older master has stored if it had a `fence` hook.
 #[derive(PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct FenceRecord {
@@ -88,7 +91,7 @@ struct FenceRecord {
     suspects: BTreeSet<NodeId>,
 }
 
-/// The record that a master of release 0.7 to 0.9 keeps if it has no `fence` hook.
+/// The record that an older master has stored if it had no `fence` hook.
 #[derive(PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct NotUndoneRecord {
@@ -102,8 +105,8 @@ struct NotUndoneRecord {
 }
 
 impl OlderRecords {
-    /// Converts `record` into the two records that a master of release 0.7 to 0.9 reads. They tell
-    /// that master which nodes to fence or to warn about.
+    /// Converts `record` into the two older records, which list the nodes to fence or to warn
+    /// about.
     ///
     /// This conversion must never change. `read` detects an update by an older master by repeating
     /// the conversion and comparing the result with the stored records.
@@ -111,8 +114,8 @@ impl OlderRecords {
         Self { fence: FenceRecord::of(record), not_undone: NotUndoneRecord::of(record) }
     }
 
-    /// Rebuilds the holder record after a master of release 0.7 to 0.9 has changed the older
-    /// records `fence` and `not_undone`, which are in `self`.
+    /// Rebuilds the holder record after an older master has changed the older records `fence` and
+    /// `not_undone`, which are in `self`.
     ///
     /// The lists of nodes come from `self`. Details that the old format lacks, such as the sequence
     /// numbers of the operators' confirmations, come from `outdated`, the previous holder record.
@@ -184,9 +187,9 @@ impl OlderRecords {
 }
 
 impl FenceRecord {
-    /// Converts `record` to the `fence` record that releases 0.7 to 0.9 read. The field `holder`
-    /// names the master of the term `record.complete_until`. The field `lost` lists all other nodes
-    /// that may still hold resources.
+    /// Converts `record` to the `fence` record. The field `holder` names the master of the term
+    /// `record.complete_until`. The field `lost` lists all other nodes that may still hold
+    /// resources.
     fn of(record: &HolderRecord) -> Self {
         let term = record.complete_until;
         let holder = record.holders.keys().find(|node| record.names(node, term)).cloned();
@@ -199,8 +202,8 @@ impl FenceRecord {
 }
 
 impl NotUndoneRecord {
-    /// Derives the `not_undone` record of releases 0.7 to 0.9 from `record`. If the master has a
-    /// `fence` hook, only the field `confirmed` is filled in.
+    /// Derives the `not_undone` record from `record`. If the master has a `fence` hook, only the
+    /// field `confirmed` is filled in.
     fn of(record: &HolderRecord) -> Self {
         // List the nodes for which an operator has confirmed that they hold no resources. But if
         // such a node is also in `holders`, it may hold resources after all, so leave it out.

@@ -1,9 +1,8 @@
 //! Fixed strings that have a meaning in the protocol: the receiver of a message compares a text
 //! field with them to decide what to do.
 //!
-//! They look like sentences because earlier releases send exactly these texts. They are part of the
-//! wire protocol and must never be reworded. Messages for users are defined in the code that
-//! displays them.
+//! Although they look like sentences, they are part of the wire protocol and must never be
+//! reworded. Messages for users are defined in the code that displays them.
 
 /// The `obstacle` that a node reports for a service whose file exists but has not been read,
 /// because no service runner is running. This exact text tells the receiver that the file has not

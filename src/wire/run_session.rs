@@ -113,7 +113,8 @@ pub struct KeptRun {
     /// added stay on the machine for some time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_service_runner: bool,
-    /// Whether the `restarted` program works. Release 1.1 does not send this field.
+    /// Whether the `restarted` program works. A client may omit any field, because a `quorate run`
+    /// keeps running across upgrades of the daemon.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<ProgramHealth>,
 }

@@ -15,9 +15,7 @@ pub struct ServiceFailure {
     pub node: String,
     /// The service's name.
     pub service: String,
-    /// The step that failed, such as `unit nginx`; null if a probe has failed. It is also null if
-    /// the node or the master runs release 0.11, in which case `reason` begins with the name of the
-    /// step.
+    /// The step that failed, such as `unit nginx`; null if a probe has failed.
     pub step: Option<String>,
     /// What went wrong.
     pub reason: String,
@@ -30,8 +28,7 @@ impl ServiceFailure {
         let mut reason = service.last_failure.as_deref()?;
         let mut step = None;
 
-        // Release 0.11 does not read the field `failed_step`, so the step's name is also put at the
-        // start of `last_failure`. Strip that prefix from the reason.
+        // `last_failure` begins with the step's name. Strip that prefix from the reason.
         if let Some(failed) = &service.failed_step
             && let Some(rest) = reason.strip_prefix(&format!("{failed}: "))
         {

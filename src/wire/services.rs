@@ -144,8 +144,8 @@ pub enum RunnerOrder {
     /// Orders the runner to list or signal the programs of a service, unless it reads the order after
     /// `expires`. The runner answers with a `RunnerMessage::Programs` that has the same `number`.
     ///
-    /// An older runner would disconnect on receiving this order. So the daemon sends it only to a
-    /// runner that has reported [`RunnerReport::can_signal`].
+    /// A runner of the previous release would disconnect on receiving this order. So the daemon
+    /// sends it only to a runner that has reported [`RunnerReport::can_signal`].
     Programs { number: u64, query: ProgramQuery, expires: MomentReport },
 }
 
@@ -222,17 +222,13 @@ pub struct ServiceRecord {
     pub required: BTreeSet<String>,
     /// For each service, the version of its file that all nodes should have.
     ///
-    /// A master that runs release 0.10 does not know this field, and drops it from the record. The
-    /// next master with a newer release rebuilds it.
+    /// A record that release 0.10 has stored lacks this field. The next master rebuilds it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub wanted: BTreeMap<String, WantedService>,
     /// The service whose `position` command last measured the freshness of the master's data.
-    /// Release 0.12 does not know this field, so a master of that release drops it when it rewrites
-    /// the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<PositionSource>,
-    /// The services that have failed slowly, and have not worked for a minute since (R305). A master
-    /// of release 1.2 drops this field.
+    /// The services that have failed slowly, and have not worked for a minute since (R305).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing: BTreeMap<String, FailureChain>,
 }
@@ -265,8 +261,7 @@ pub struct WantedService {
     /// The field is cleared once a master has the same version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tried_on: Option<String>,
-    /// The node that supplied this definition, or removed the service. A master of release 1.1
-    /// drops this field.
+    /// The node that supplied this definition, or removed the service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed_on: Option<String>,
 }

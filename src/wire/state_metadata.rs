@@ -59,8 +59,7 @@ pub struct StateMetadata {
     /// cluster (R160). Each recovery is identified by a hash, its tag. The entry is `None` for a
     /// recovery without a tag.
     ///
-    /// Unlike the tag in `yielded_to`, these tags are not passed on to peers. Releases before 0.10
-    /// ignore this field.
+    /// Unlike the tag in `yielded_to`, these tags are not passed on to peers.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stays_out_for: BTreeSet<Option<Tag>>,
     /// The kernel's boot id at the daemon's last clean shutdown. It is recorded only while the node

@@ -195,8 +195,8 @@ fn address_finding(
         return Some(finding.with_detail(&detail).of(name));
     }
 
-    // A master of release 0.10 does not report its MAC addresses, so its replies cannot be
-    // distinguished from those of another machine.
+    // Unless the master has reported its MAC addresses, its replies cannot be distinguished from
+    // those of another machine.
     if reports.get(master).is_none_or(|it| it.hardware.is_empty()) {
         return None;
     }

@@ -1,8 +1,9 @@
 //! The warning that the master runs `main` without an address of this node's command line (R302).
 //!
 //! Command lines differ during every deploy that changes a key, so a daemon that has just started
-//! reports nothing. A difference to an older daemon may be a key that was forgotten on one node. It
-//! takes the address from the clients as soon as that node becomes master.
+//! reports nothing. A difference to a daemon that has run for longer may be a key that was
+//! forgotten on one node. It takes the address from the clients as soon as that node becomes
+//! master.
 
 use std::time::Duration;
 

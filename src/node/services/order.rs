@@ -127,8 +127,7 @@ fn note_slow_failures(
 /// that all nodes should have. That version is taken from the report `new`, or else from any voter.
 ///
 /// A service is added only if `new` is the master's report, or if an operator has explicitly chosen
-/// the service. A master of release 0.10 drops the entries of `record.wanted`. If followers added
-/// them too, they would keep adding what such a master keeps dropping.
+/// the service. Otherwise the first follower to report would replace the master's version (R230).
 fn add_new_services(record: &mut ServiceRecord, new: &NodeServices, members: &Membership) {
     let ServiceRecord { nodes, wanted, .. } = record;
     let entries = || voters_of(members).filter_map(|it| Some((it, nodes.get(it.id.as_str())?)));

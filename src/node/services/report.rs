@@ -476,8 +476,8 @@ fn obstacle_of(service: &LocalService) -> Option<String> {
         return Some(HAS_MISTAKE.to_owned());
     }
 
-    // Build this message here instead of using `service.obstacle`. A runner of release 0.11 writes
-    // "this node" in that field, which is misleading when another node shows the text.
+    // Build this message here instead of using `service.obstacle`. An entry that release 0.11 has
+    // stored says "this node" in that field, which is misleading when another node shows the text.
     if service.has_failed_run
         && let Some(why) = &service.last_failure
     {

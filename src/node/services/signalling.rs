@@ -38,7 +38,7 @@ impl Services {
             PeerServiceRequest::ServicePrograms { query: query.clone(), author: author.to_owned() };
         let answer = match self.peers.ask(&master, &request, &[], ANSWER_LIMIT) {
             Ok((PeerAnswer::ServicePrograms(answer), _)) => answer,
-            // `Refused` means that the peer does not know this request.
+            // The previous release does not know this request, and answers `Refused`.
             Ok((PeerAnswer::Refused(_), _)) => ProgramAnswer::Rejected(format!(
                 "the master, {master}, runs an earlier release, which can neither list nor signal \
                  programs: upgrade it"

@@ -372,10 +372,9 @@ fn a_service_that_only_a_follower_has_is_wanted_and_makes_no_node_unfit() {
 
 /// R230
 #[test]
-fn the_next_master_sets_the_wanted_definitions_after_a_master_has_dropped_them() {
+fn the_next_master_sets_the_wanted_definitions_if_the_stored_record_lacks_them() {
     let mut cluster = Cluster::new();
-    // Simulate a master that runs quorate 0.10. That release does not know the field `wanted`, and
-    // so drops it when it rewrites the service record.
+    // A service record that release 0.10 has stored lacks the field `wanted`.
     cluster.record.wanted.clear();
     cluster.reload("bravo", Some("2"));
     assert_eq!((cluster.wanted(), cluster.is_required()), ("unknown", true));
@@ -384,7 +383,7 @@ fn the_next_master_sets_the_wanted_definitions_after_a_master_has_dropped_them()
     cluster.reload("bravo", Some("2"));
     assert_eq!(cluster.wanted(), "2");
 
-    // A node of release 0.10 does not set `is_reloaded`. Its changes are detected nevertheless.
+    // A change is detected even in a report without `is_reloaded`.
     cluster.report(
         "charlie",
         &NodeServices { is_reloaded: false, ..cluster.reload_report("charlie", Some("2")) },

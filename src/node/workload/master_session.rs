@@ -470,7 +470,7 @@ impl MasterSession {
         // service runner, it does not belong in the list, so remove the entry.
         let program = run.restarted.clone().map(|name| RestartedProgram {
             name,
-            // A client of release 1.1 would never report a recovery.
+            // A client that sends no `health` would never report a recovery.
             health: run.health.clone().unwrap_or(ProgramHealth::Working),
             term: self.acts_in,
         });

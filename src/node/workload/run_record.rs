@@ -90,7 +90,7 @@ pub(crate) struct Recorded {
     /// The runs (process trees of clients) that were allowed to execute their programs.
     pub runs: Vec<RecordedRun>,
     /// The last term in which the daemon was master, and its clients. It is `None` if the daemon
-    /// has never been master, or if an earlier quorate release wrote the file.
+    /// has never been master, or if the stored file lacks this field.
     pub master: Option<RecordedMaster>,
 }
 

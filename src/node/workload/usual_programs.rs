@@ -77,9 +77,8 @@ pub(crate) struct RestartedProgram {
 /// The `quorate run` clients that are connected to this daemon.
 #[derive(Debug)]
 pub(crate) struct ConnectedPrograms {
-    /// The connected clients, each with its program if it uses `--restart`. The program is
-    /// `None` for a job that runs once, for a client from a quorate release before 0.7, and for any
-    /// client until its `Kept` message has arrived.
+    /// The connected clients, each with its program if it uses `--restart`. The program is `None`
+    /// for a job that runs once, and for any client that has not sent a `Kept` message.
     clients: Mutex<BTreeMap<TenantId, Option<RestartedProgram>>>,
     change_sender: Sender<()>,
     changes: Receiver<()>,
@@ -153,7 +152,7 @@ pub(crate) fn recorded(view: &View) -> ClusterPrograms {
         Some(_) | None => Vec::new(),
     };
 
-    // A master of release 1.1 leaves the failures of earlier terms in the record for good.
+    // The record holds the failures of an earlier term until the new master has replaced them.
     let mut failing = failures.programs;
     if term.is_some_and(|term| term != failures.term) {
         failing.clear();

@@ -48,8 +48,8 @@ impl Byline {
 
 /// The prefix of the line that carries an `Attachment` in the replicated text.
 ///
-/// The line is a YAML comment. A release of quorate that does not know attachments therefore treats
-/// it as an ordinary line of cluster.yaml, and still stores and replicates it (R78).
+/// The line is a YAML comment. It is stored and replicated like any other line of cluster.yaml
+/// (R78).
 pub const ATTACHMENT_MARK: &str = "# quorate attachment: ";
 
 /// Data that is replicated together with cluster.yaml, but is not part of its text. A change of

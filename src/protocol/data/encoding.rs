@@ -85,7 +85,7 @@ macro_rules! hexadecimal {
 
 hexadecimal!(ClusterId, StorageId, Hash, Pin);
 
-/// Returns `true`. Serde uses this as the default for flags that earlier releases do not send.
+/// Returns `true`. Serde uses this as the default for flags that are omitted when true.
 pub(crate) fn yes() -> bool {
     true
 }

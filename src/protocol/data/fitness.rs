@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::data::types::Label;
 
 /// The maximum encoded size of one set of names in a heartbeat. The size of a heartbeat is limited,
-/// and earlier releases enforce that limit too.
+/// and the receiver enforces that limit.
 pub const NAMES_BYTES_MAX: usize = 704;
 
 /// A node's own assessment of its ability to be master.
@@ -52,8 +52,8 @@ pub enum Unfitness {
     Starting,
     /// The node's service runner was told to exit.
     Leaving,
-    /// The node cannot do a master's work at all. Two other cases are mapped to this variant: any
-    /// unfit node with release 0.9, and an unknown reason from a later release.
+    /// The node cannot do a master's work at all. An unknown reason from a later release is also
+    /// mapped to this variant.
     #[serde(other)]
     Broken,
 }

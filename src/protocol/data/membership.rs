@@ -200,7 +200,8 @@ pub enum ChangeRefusal {
     /// cluster.yaml, or its link with another voter fails in one direction.
     ///
     /// With `lease_shortfall`, it is the lease that has not caught up (R304). That case has no
-    /// variant of its own, because a node of release 1.2 that forwards an edit could not decode it.
+    /// variant of its own, because the wire format has none, and a node that forwards an edit
+    /// cannot decode an unknown variant.
     NotCaughtUp {
         /// The voter that would be added or removed.
         node: NodeId,

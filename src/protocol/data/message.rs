@@ -83,14 +83,13 @@ pub struct PeerState {
     /// step-down, for example.
     #[serde(rename = "electable")]
     pub is_electable: bool,
-    /// Whether a process that the sender ran as master is not yet confirmed dead. Older nodes do
-    /// not send this field.
+    /// Whether a process that the sender ran as master is not yet confirmed dead.
     #[serde(default, rename = "stopping", skip_serializing_if = "encoding::is_false")]
     pub is_stopping: bool,
     /// Whether the sender has cleaned up after its last mastership (R84).
     pub undo: UndoReport,
     /// Whether the sender's disk has failed, so that it can neither clean up nor become master
-    /// (R290). Nodes up to 0.11 do not send this field.
+    /// (R290).
     #[serde(default, rename = "defunct", skip_serializing_if = "encoding::is_false")]
     pub is_defunct: bool,
     /// Whether the sender is healthy (R69).
@@ -111,7 +110,7 @@ pub struct PeerState {
     #[serde(with = "encoding::limited_names")]
     pub hears: Arc<[NodeId]>,
     /// The voters that have received a message from the sender within `dead_after` (R46). Only a
-    /// sender that does not vote sets this field. Older nodes never set it.
+    /// sender that does not vote sets this field.
     #[serde(default, with = "encoding::optional_names", skip_serializing_if = "Option::is_none")]
     pub heard_by: Option<Arc<[NodeId]>>,
     /// The sender's clock reading at the time of sending, which is used to measure round trips and
@@ -397,8 +396,7 @@ pub struct Release {
     /// for their normal delay first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<NodeId>,
-    /// Whether the sender has also cleaned up what it set up in the term (R84). Versions of quorate
-    /// before 0.7 do not send this field.
+    /// Whether the sender has also cleaned up what it set up in the term (R84).
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
@@ -428,8 +426,7 @@ pub struct Released {
     pub master: NodeId,
     /// The released term.
     pub term: Term,
-    /// Whether the former master has cleaned up, copied from its `Release`. Versions of quorate
-    /// before 0.7 do not send this field.
+    /// Whether the former master has cleaned up, copied from its `Release`.
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
@@ -487,8 +484,8 @@ pub enum HandoverRefusal {
     /// down.
     HeldOff,
     /// The intended successor is on standby. This variant is sent to other nodes as `HeldOff`,
-    /// because quorate 0.1 cannot parse it. The receiver can restore the real reason, because its
-    /// own cluster.yaml shows the standby.
+    /// because the wire format has no name for it. The receiver can restore the real reason,
+    /// because its own cluster.yaml shows the standby.
     #[serde(rename = "held-off", skip_deserializing)]
     Standby,
     /// The target reports that it is unhealthy.
@@ -519,21 +516,20 @@ pub enum HandoverRefusal {
     /// node.
     Suspended,
     /// The handover was cancelled, because the master could not clean up and the intended successor
-    /// has no `fence` hook (R85). This variant is never sent to a node before 0.7.
+    /// has no `fence` hook (R85).
     NotUndone,
     /// The handover was cancelled, because the target had become unable to take over by the time
-    /// the master had stopped (R86). This variant is never sent to a node before 0.7.
+    /// the master had stopped (R86).
     SuccessorLost,
     /// The handover was cancelled, because the target's data was found to be behind after the
-    /// master had stopped (R97). The fields are those of `DataBehind`. This variant is never sent
-    /// to a node before 0.7.
+    /// master had stopped (R97). The fields are those of `DataBehind`.
     FellBehind {
         master: u64,
         #[serde(default)]
         target: Option<u64>,
     },
     /// A former master has neither cleaned up nor been fenced (R95, R222). This variant is sent to
-    /// other nodes as `NotReady`, which every node knows.
+    /// other nodes as `NotReady`, because the wire format has no name for it.
     #[serde(rename = "not-ready", skip_deserializing)]
     NoFence,
 }

@@ -85,8 +85,8 @@ pub struct Outlook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
     /// Whether a service failed when the sender last ran it, for a cause that seemed to affect all
-    /// nodes (R177). This is no `Doubt`, because earlier releases take an unknown `Doubt` for the
-    /// most serious one.
+    /// nodes (R177). This is no `Doubt`, because the wire format has none for it, and a peer takes
+    /// an unknown `Doubt` for the most serious one.
     #[serde(default, rename = "excused", skip_serializing_if = "encoding::is_false")]
     pub is_excused: bool,
     /// When the sender last received a new definition of a service that is down, by the sender's

@@ -81,8 +81,7 @@ pub struct UndoReport {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct ReleasedTerm {
     pub term: Term,
-    /// Whether the master had cleaned up when it released the term. Versions of quorate before 0.7
-    /// always count as having done so.
+    /// Whether the master had cleaned up when it released the term.
     pub is_undone: bool,
 }
 

@@ -22,10 +22,9 @@
 //! | it has stopped for a shutdown (R169) | [`HolderRecord::end_term`] |
 //!
 //! Some masters are *unrecorded*. A master does not enter itself if it has neither a `fence` hook
-//! nor anything to clean up, and some older nodes never do. But every master writes its term into
-//! cluster.yaml (R18, R19). If the winner finds a term there that the record does not account for,
-//! it looks up that term's master in its own event log. If the log does not show it, every node
-//! that may lead becomes a *suspect*.
+//! nor anything to clean up. But every master writes its term into cluster.yaml (R18, R19). If the
+//! winner finds a term there that the record does not account for, it looks up that term's master
+//! in its own event log. If the log does not show it, every node that may lead becomes a *suspect*.
 //!
 //! The code compares four terms:
 //!
@@ -106,7 +105,8 @@ pub struct HolderRecord {
     /// holds no resources (R167).
     pub confirmations: BTreeMap<NodeId, u64>,
     /// The storage id (the identity of the disk) of each holder and suspect. It distinguishes a
-    /// holder from a new machine with the same name (R223). quorate 0.10 discards this field.
+    /// holder from a new machine with the same name (R223). A record that release 0.10 has stored
+    /// lacks this field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub storage: BTreeMap<NodeId, StorageId>,
     /// The former masters whose cleanup the winner of `term` must wait for before it starts its

@@ -230,8 +230,7 @@ pub struct RunEnd {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signal: Option<u8>,
     pub took_ms: u64,
-    /// The last lines of output, if the run has failed (R274). Releases up to 0.10 discard this
-    /// field.
+    /// The last lines of output, if the run has failed (R274).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
 }

@@ -133,9 +133,8 @@ impl Candidate {
         state.event(Event::Standing { term });
 
         // The successor in a handover normally skips the pre-vote. It does not if cluster.yaml
-        // demands a large jump in the term, because voters that run the first version of quorate
-        // refuse such a jump. A pre-vote reveals that refusal before this node has entered the new
-        // term.
+        // demands a large jump in the term, because a voter that lacks this cluster.yaml refuses
+        // such a jump. A pre-vote reveals that refusal before this node has entered the new term.
         let may_skip_pre_vote = candidate.release.is_some() && !state.term().is_jump_to(term);
         if may_skip_pre_vote || !state.keeps(Rule::PreVote) {
             candidate.record_own_vote(state, now);

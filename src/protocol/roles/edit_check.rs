@@ -110,7 +110,8 @@ pub(crate) fn check_content(
     before.check_identity(after)?;
     // Reject an edit that enables monitoring if it contains keys that this master does not
     // understand, because the master could then not send alerts. The master checks this itself,
-    // because the editing node may run an older release that does not (R195).
+    // because the editing node may have another release or build, which understands other keys
+    // (R195).
     if after.is_monitoring && !before.is_monitoring && !after.is_understood {
         return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
     }

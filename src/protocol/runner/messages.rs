@@ -41,7 +41,8 @@ pub struct Situation {
     /// has received it. The echo acknowledges the runner's report.
     pub undo: RunnerUndo,
     /// The term for which the cluster's replicated state records that this node may have something
-    /// to clean up. Zero if there is no such entry. Daemons of version 0.9 do not send this field.
+    /// to clean up. Zero if there is no such entry. `None` in a trial run, which the cluster does
+    /// not record.
     pub recorded_term: Option<u64>,
     /// The sequence number of the last `quorate fence-confirm` for this node. With that command, an
     /// operator confirms that nothing is left to clean up.
@@ -91,8 +92,7 @@ pub enum RunnerUndo {
 pub enum RunnerPhase {
     /// The runner has not asked for the lease yet.
     Starting,
-    /// The runner can receive the lease. This is also assumed for runners of version 0.9, which
-    /// report no phase.
+    /// The runner can receive the lease.
     #[default]
     Ready,
     /// The runner was ordered to exit.
@@ -119,13 +119,12 @@ pub struct RunnerReport {
     /// The echo of the last [`Situation::ping`].
     pub ping: u64,
     /// What would have to be stopped if the runner died. It is filled in when the report is sent.
-    /// Runners of version 0.10 do not send it.
     pub holdings: Option<Holdings>,
     /// The results of the runner's periodic inspection of the services. They are added outside the
-    /// state machine. Runners of version 0.10 do not send them.
+    /// state machine.
     pub examination: Box<RunnerExamination>,
     /// Whether the runner can list and signal the programs of services. It is set outside the state
-    /// machine. Runners of version 1.3 do not send it.
+    /// machine. A runner of the previous release does not send it.
     pub can_signal: bool,
 }
 
@@ -229,8 +228,7 @@ pub struct LocalService {
     /// (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,
-    /// The step that caused `last_failure`, or `None` if a check failed. Runners of version 0.11 do
-    /// not send it.
+    /// The step that caused `last_failure`, or `None` if a check failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<String>,
     /// Whether the cause of `last_failure` affected all nodes. Such a failure does not count

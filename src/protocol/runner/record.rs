@@ -71,8 +71,8 @@ pub struct StepContext {
     pub environment: Environment,
     /// How long a planned stop may take (`stop` in the service file).
     pub stop_ms: u64,
-    /// The number of `run` or `backup` steps that the service had for this role. `None` in records
-    /// written by version 0.9.
+    /// The number of `run` or `backup` steps that the service had for this role. `None` in a record
+    /// that release 0.9 has stored.
     #[serde(default)]
     pub length: Option<usize>,
 }

@@ -130,15 +130,14 @@ pub(crate) fn prefer_an_outdated_node(cluster: TestCluster) {
 #[test]
 fn there_is_no_failback_to_a_node_with_any_known_problem() {
     // Each of these values describes a node with a different problem. In the first, the node lists
-    // a failed service but claims to be fit. An older version of quorate reports that some time
-    // after a failure.
-    let of_older_release = Fitness { unfitness: None, ..cache_failed_last_run() };
+    // a failed service but claims to be fit.
+    let claims_to_be_fit = Fitness { unfitness: None, ..cache_failed_last_run() };
     let lacks_backup = with_web(ServiceFitness { awaits_backup: true, ..Default::default() });
     let stopped = with_web(ServiceFitness { is_stopped_after_failure: true, ..Default::default() });
     let unanswered = with_web(ServiceFitness { is_unanswered: true, ..Default::default() });
 
     for fitness in
-        [cache_failed_last_run(), of_older_release, outdated(), lacks_backup, stopped, unanswered]
+        [cache_failed_last_run(), claims_to_be_fit, outdated(), lacks_backup, stopped, unanswered]
     {
         let mut cluster = before_a_failback(TestCluster::led_by_a(3));
 

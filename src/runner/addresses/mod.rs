@@ -157,8 +157,7 @@ pub(super) struct RecordedAddress {
     interface: Option<String>,
     /// The route, if this entry describes a route rather than an address.
     ///
-    /// `ip` is then the dummy address `::`. Release 0.9 does not know `route`, so after a downgrade
-    /// it takes the entry for an address, and tries to remove `ip`. With `::`, that does no harm.
+    /// `ip` is then the dummy address `::`. The stored format requires an address in every entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     route: Option<RecordedRoute>,
 }

@@ -1,8 +1,8 @@
-//! Tests that the holder record is compatible with releases 0.7 to 0.9.
+//! Tests that the holder record is compatible with the records that releases 0.7 to 0.9 have
+//! stored.
 //!
 //! The holder record lists the current and former masters that may still hold resources, such as IP
-//! addresses. In a cluster with mixed releases, each release must see the changes that the others
-//! make to this record, although they store it under different names:
+//! addresses. It is stored under three names, and a reader compares them:
 //!
 //! - This release calls it `holders`.
 //! - The older releases call it `fence` if the master has a `fence` hook, and `not_undone`
@@ -38,26 +38,25 @@ fn document_with(record: &HolderRecord) -> Document {
     write(&in_term(5, document("cluster: shop")), record).unwrap()
 }
 
-/// Returns the named record `name` as JSON, which is what an older release reads.
+/// Returns the named record `name` as JSON.
 fn raw_record(document: &Document, name: &str) -> Value {
     named(document, name).unwrap().unwrap()
 }
 
 #[test]
-fn an_older_master_can_read_which_nodes_to_fence_or_to_warn_about() {
+fn the_older_records_list_the_nodes_to_fence_or_to_warn_about() {
     for has_fence in [false, true] {
         let record = record_after_failover(has_fence);
         let document = document_with(&record);
         assert_eq!(read(&document), Ok(record));
 
-        // Older releases read the record named `fence`. It must list the former master `a` as
-        // `lost`, whether or not the master has a `fence` hook.
+        // The record named `fence` must list the former master `a` as `lost`, whether or not the
+        // master has a `fence` hook.
         let fence = json!({"term": 5, "holder": "b", "lost": ["a"], "suspects": []});
         assert_eq!(raw_record(&document, "fence"), fence);
 
-        // Older releases also read the record named `not_undone`. If there is no `fence` hook, it
-        // must warn that the former master `a` has not cleaned up. If there is such a hook, it must
-        // list no node.
+        // If there is no `fence` hook, the record named `not_undone` must warn that the former
+        // master `a` has not cleaned up. If there is such a hook, it must list no node.
         let warned_about = if has_fence { json!([]) } else { json!(["a"]) };
         assert_eq!(raw_record(&document, "not_undone")["nodes"], warned_about);
     }

@@ -58,9 +58,9 @@ impl Services {
         // `needs_cleanup` is meaningful only after the runner has read the service files.
         let has_read_files = report.reloads.is_some();
         if has_read_files {
-            // A runner of release 0.9 does not send `needs_cleanup`. For such a runner, infer it
-            // from `undo`, which is `Pending` with a nonzero term once the runner has begun to set
-            // something up.
+            // `needs_cleanup` describes only the current service files, but steps of a replaced
+            // file may still be running. `undo` covers those too: it is `Pending` with a nonzero
+            // term once the runner has begun to set something up.
             let holds_resources = matches!(report.undo, RunnerUndo::Pending(1..));
             self.driver.set_services_need_cleanup(report.needs_cleanup || holds_resources);
             self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);

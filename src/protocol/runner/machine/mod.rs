@@ -565,7 +565,7 @@ impl Machine {
     /// (R133).
     fn is_known_holder(&self) -> bool {
         let Some(lease) = self.lease else { return false };
-        // Daemons of version 0.9 do not send `recorded_term`, so its absence is accepted.
+        // A trial run has no `recorded_term`, because the cluster does not record it.
         let is_recorded = self.situation.recorded_term.is_none_or(|term| term == lease.term);
         let is_known = is_recorded && self.situation.undo != RunnerUndo::Done;
         is_known || !keeps(RunnerRule::HolderBeforeStart)

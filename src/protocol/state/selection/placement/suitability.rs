@@ -85,9 +85,8 @@ impl Suitability {
 
         Severity {
             unfitness,
-            // A node with a failed run is normally unfit. Only a peer of version 0.10 can be fit
-            // and still list a failed run, because that version reports itself as fit again after a
-            // while.
+            // A node with a failed run is normally unfit. A peer that reports itself as fit and
+            // still lists a failed run ranks behind one that lists none.
             has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
             doubt: self.doubt.filter(|it| *it > Doubt::AwaitsBackup),
         }

@@ -86,15 +86,14 @@ impl NodeState {
     ///   pre-vote, so the master has lost its majority.
     ///
     /// The expiry of this node's own promise is no proof, because other voters may still support
-    /// the lease. It is accepted only for a candidate that reports no samples. Such a candidate may
-    /// run version 0.6, which would not wait for a deferred vote.
+    /// the lease. It is accepted only for a candidate that reports no samples. Such a candidate has
+    /// no `position` command, and so has no sample to compare.
     pub(crate) fn defer_vote(&mut self, from: &NodeId, request: &VoteRequest, now: Moment) -> bool {
         // This node needs a sample that began at `since` or later. Normally that means a new one.
         // In two cases, any sample since the loss of the master (`no_writer_since`) will do:
         // - The master of `request.position.term`, or a later master, has released its term, and so
         //   writes no more data.
-        // - The candidate reports no samples. It may run an old version, which would not wait for
-        //   this node's sample.
+        // - The candidate reports no samples, because it has no `position` command.
         let is_released =
             self.safety.releases.values().any(|last| last.term >= request.position.term);
         let may_use_earlier_sample = is_released

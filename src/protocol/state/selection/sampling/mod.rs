@@ -425,7 +425,7 @@ impl NodeState {
     }
 
     /// Returns what peer `id` last reported about its samples. Returns `None` if the peer has no
-    /// `position` command, or runs version 0.6, which sends no such report.
+    /// `position` command.
     pub(crate) fn sample_report_of(&self, id: &NodeId) -> Option<SampleReport> {
         self.peers.get(id)?.presence.outlook.as_ref()?.sample
     }

@@ -85,8 +85,9 @@ impl PeerState {
         if let Unfitness::Failing { services } = self.unfitness()? { Some(services) } else { None }
     }
 
-    /// Returns what is down on the peer, which must be the active master. Versions up to 0.11 send
-    /// no outage report, so it is derived from their fitness.
+    /// Returns what is down on the peer, which must be the active master. If the peer has sent no
+    /// outage report, it is derived from its fitness, so that an unhealthy master never counts as
+    /// working.
     fn outage(&self) -> OutageReport {
         if let Some(report) = self.outlook.as_ref().and_then(|it| it.outage.clone()) {
             return report;
