@@ -235,7 +235,9 @@ fn remedy(peer: &PeerReport) -> String {
         LinkState::Unresolved => {
             format!("{address} does not resolve here: fix DNS or cluster.yaml")
         }
-        LinkState::OtherProtocol => "run releases that share a protocol version".to_owned(),
+        LinkState::OtherProtocol => {
+            format!("the releases do not work together: see upgrade.md ({link})")
+        }
         LinkState::WrongKey => {
             format!(
                 "compare the `key` of both nodes in cluster.yaml with quorate key show ({link})"

@@ -7,6 +7,9 @@
 //! Both sides state the oldest and the newest protocol version that they support, and use the
 //! newest common version. Later releases may add fields to any message, and this release ignores
 //! them. A change that must not be ignored needs a new protocol version.
+//!
+//! Every release so far supports version 1, so the versions cannot exclude a peer that is too old.
+//! The release in its hello does that (R317).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,8 +24,11 @@ use crate::codec::quoted;
 use crate::frame::Class;
 use crate::state_metadata::DiskProgress;
 
-/// The versions of the node protocol that this release supports.
-pub const SPOKEN: Versions = Versions { oldest: 1, newest: 1 };
+/// The versions of the node protocol that this release supports. Version 2 has the messages of
+/// version 1. A peer that lacks it skips unknown messages only from a node that announces it.
+pub const SPOKEN: Versions = Versions { oldest: 1, newest: 2 };
+/// The major and the minor number of the oldest release that may be a peer (R317).
+const OLDEST_PEER: (u32, u32) = (1, 3);
 
 /// A number that says which optional features a release supports, within one protocol version. Each
 /// level includes the lower ones.
@@ -94,7 +100,7 @@ pub struct Hello {
     /// The newest protocol version that the sender supports, if that differs from `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<u32>,
-    /// The sender's release. It is informational only.
+    /// The sender's release, which must not be older than `OLDEST_PEER`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
     /// The features that the sender supports. Releases before 0.7 do not send this field.
@@ -181,6 +187,8 @@ pub enum HelloError {
     Malformed(String),
     /// There is no common protocol version.
     NoCommonVersion(Versions),
+    /// The sender runs a release that is too old, or does not name its release.
+    OldRelease(Option<String>),
     /// The sender belongs to another cluster.
     OtherCluster { theirs: ClusterId, ours: ClusterId },
     /// The sender has another generation of our cluster.
@@ -205,6 +213,16 @@ impl fmt::Display for HelloError {
                 "it supports protocol {theirs}, this release only {SPOKEN}: run releases that \
                  share a version on both nodes"
             ),
+            Self::OldRelease(release) => {
+                let release = release.as_deref().unwrap_or("an unknown release");
+                let (major, minor) = OLDEST_PEER;
+                write!(
+                    f,
+                    "it runs {release}, and this release works only with {major}.{minor}.0 and \
+                     later: upgrade all nodes to {major}.{minor}.0 first, or stop all nodes and \
+                     upgrade them together"
+                )
+            }
             Self::OtherCluster { theirs, ours } => {
                 write!(f, "other cluster: it belongs to {theirs}, this node to {ours}")
             }
@@ -228,6 +246,13 @@ impl fmt::Display for HelloError {
 }
 
 impl std::error::Error for HelloError {}
+
+impl HelloError {
+    /// Returns whether the peer is rejected because of its release, rather than its identity.
+    pub fn is_incompatibility(&self) -> bool {
+        matches!(self, Self::NoCommonVersion(_) | Self::OldRelease(_))
+    }
+}
 
 impl Hello {
     /// Creates the hello of this process. It contains no addresses yet, and announces support for
@@ -369,8 +394,20 @@ impl Hello {
                 proved: proved.clone(),
             });
         }
+
+        // The release is checked last, so that news of a forced recovery counts from any release.
+        let series = self.release.as_deref().and_then(series_of);
+        if series.is_none_or(|series| series < OLDEST_PEER) {
+            return Err(HelloError::OldRelease(self.release.clone()));
+        }
         Ok(())
     }
+}
+
+/// Returns the major and the minor number of `release`.
+fn series_of(release: &str) -> Option<(u32, u32)> {
+    let mut numbers = release.split('.').map(|number| number.parse().ok());
+    Some((numbers.next()??, numbers.next()??))
 }
 
 /// Returns whether `text` consists of at most `BOOT_MAX` hexadecimal digits.

@@ -3,7 +3,6 @@
 use std::{fmt, io};
 
 use quorate_wire::control::LinkState;
-use quorate_wire::hello::HelloError;
 
 use crate::network::connect::ConnectError;
 use crate::network::session::SessionError;
@@ -53,7 +52,7 @@ impl From<&SessionError> for LinkCondition {
             SessionError::Socket(error) => state_of_socket_error(error),
             SessionError::Closed => LinkState::Closed,
             SessionError::Late(_) => LinkState::Unanswered,
-            SessionError::Hello(HelloError::NoCommonVersion(_)) => LinkState::OtherProtocol,
+            SessionError::Hello(error) if error.is_incompatibility() => LinkState::OtherProtocol,
             _ if error.is_wrong_key() || error.is_refusal_of_our_key() => LinkState::WrongKey,
             SessionError::Hello(_) => LinkState::OtherNode,
             SessionError::Tls(_)

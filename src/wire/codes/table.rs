@@ -240,8 +240,8 @@ codes! {
              the highest; the master starts an election at once to get above it.",
             "Nothing; if the message says that it cannot be recorded, use quorate edit.";
         PeerIncompatible = "peer-incompatible" [warning]:
-            "A member supports no version of the node protocol that this release supports.",
-            "Run releases that share a version on all nodes: see upgrade.md.";
+            "A member was refused, because its release does not work with the release of this node.",
+            "Follow the event's message, and see upgrade.md.";
         TwoInstancesOver = "two-instances-over":
             "One of two processes with the same node key has ended; the remaining process can \
              vote again.",

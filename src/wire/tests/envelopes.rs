@@ -96,16 +96,16 @@ fn a_hello_survives_a_round_trip() {
 /// H13
 #[test]
 fn a_hello_without_a_common_version_is_rejected_with_both_version_ranges() {
-    for version in [0, 2, 9_999, u64::MAX] {
+    for version in [0, 3, 9_999, u64::MAX] {
         let error = Hello::decode(format!(r#"{{"version":{version}}}"#).as_bytes()).unwrap_err();
         let spoken = u32::try_from(version).unwrap_or(u32::MAX);
         let theirs = Versions { oldest: spoken, newest: spoken };
         assert_eq!(error, HelloError::NoCommonVersion(theirs));
-        assert!(error.to_string().contains("this release only version 1"), "{error}");
+        assert!(error.to_string().contains("this release only versions 1 to 2"), "{error}");
     }
 
-    let beyond = Hello::decode(br#"{"version":2,"newest":7,"cluster":[]}"#).unwrap_err();
-    assert!(beyond.to_string().contains("protocol versions 2 to 7"), "{beyond}");
+    let beyond = Hello::decode(br#"{"version":3,"newest":7,"cluster":[]}"#).unwrap_err();
+    assert!(beyond.to_string().contains("protocol versions 3 to 7"), "{beyond}");
     assert!(matches!(Hello::decode(b"{}"), Err(HelloError::Malformed(_))));
 }
 
@@ -138,17 +138,42 @@ fn a_hello_with_newer_versions_and_unknown_fields_is_accepted_as_newer() {
     assert_eq!(SPOKEN.common(read.versions()), Some(SPOKEN.newest));
 }
 
+/// R317
 #[test]
-fn a_hello_of_the_first_release_with_a_single_version_is_accepted() {
-    let Identity { cluster, generation, node, storage } = identity();
-    let line = format!(
-        r#"{{"version":1,"cluster":"{cluster}","generation":{generation},"node":"{node}","#
-    );
-    let rest = format!(r#""storage":"{storage}","instance":4711,"sequence":12}}"#);
+fn a_peer_is_refused_only_if_its_release_is_too_old_or_unknown() {
+    let fits = |release: Option<&str>| {
+        let theirs = Hello { release: release.map(str::to_owned), newest: None, ..hello() };
+        Hello::decode(&theirs.encode()).unwrap().fits(&hello(), &id("alpha"))
+    };
 
-    let read = Hello::decode((line + &rest).as_bytes()).unwrap();
-    assert_eq!((read.versions(), read.is_newer()), (SPOKEN, false));
-    assert_eq!((read.release, read.address), (None, None));
+    for release in ["1.3.0", "1.3.7", "1.10.0", "2.0.0", "2.0.0-rc.1", "10.0.0"] {
+        assert_eq!(fits(Some(release)), Ok(()), "{release}");
+    }
+    for release in [Some("1.2.9"), Some("1.0.0"), Some("0.12.0"), Some("2"), Some("new"), None] {
+        let error = fits(release).unwrap_err();
+        assert_eq!(error, HelloError::OldRelease(release.map(str::to_owned)));
+        assert!(error.to_string().contains("upgrade all nodes to 1.3.0 first"), "{error}");
+    }
+}
+
+/// R317
+#[test]
+fn news_of_a_forced_recovery_counts_although_the_peer_is_too_old() {
+    let cluster = ClusterId([4; 16]);
+    let theirs = Hello { release: Some("1.2.0".into()), cluster, generation: 2, ..hello() };
+    let error = theirs.with_formers([hello().cluster]).fits(&hello(), &id("alpha"));
+    assert_eq!(error, Err(HelloError::Recovered { theirs: cluster, generation: 2 }));
+}
+
+/// Without these fields, the previous release mutes its alerts about nodes, and counts the sender as
+/// unhealthy.
+#[test]
+fn a_hello_announces_every_feature_that_the_previous_release_looks_for() {
+    let sent: serde_json::Value = serde_json::from_slice(&hello().encode()).unwrap();
+    assert_eq!([&sent["version"], &sent["level"]], [1, 4]);
+    for flag in ["hears_progress", "deltas", "patches", "callbacks", "findings"] {
+        assert_eq!(sent[flag], true, "{flag}");
+    }
 }
 
 #[test]

@@ -51,11 +51,16 @@ fn check(bytes: &[u8]) -> bool {
     assert!(again.len() <= Class::Hello.limit(), "{} bytes", again.len());
     assert_eq!(Hello::decode(&again).as_ref(), Ok(&hello));
     // `fits` checks a peer's hello against the receiver's own hello, and against the name under
-    // which the peer has authenticated. Every hello must fit itself.
-    assert_eq!(hello.fits(&hello, &hello.node), Ok(()));
+    // which the peer has authenticated. Only its release can keep a hello from fitting itself.
+    if let Err(error) = hello.fits(&hello, &hello.node) {
+        assert_eq!(error, HelloError::OldRelease(hello.release.clone()));
+        super::assert_speakable(&error.to_string());
+    }
 
-    // A hello is compatible with ours exactly if cluster, generation and node name match.
+    // With our release, a hello is compatible with ours exactly if cluster, generation and node
+    // name match.
     let ours = ours();
+    let hello = Hello { release: ours.release.clone(), ..hello };
     let fits = hello.fits(&ours, &ours.node);
     if let Err(error) = &fits {
         super::assert_speakable(&error.to_string());
@@ -73,7 +78,7 @@ fn ours() -> Hello {
 
 fn seeds() -> Vec<Vec<u8>> {
     let other_generation = Hello { instance: u64::MAX, sequence: 0, generation: 2, ..ours() };
-    let newer_version = br#"{"version":2,"cluster":[],"more":{"a":[1,2]}}"#;
+    let newer_version = br#"{"version":3,"cluster":[],"more":{"a":[1,2]}}"#;
     let newest = Some(7);
     let address = Some("alpha.example:9901".to_owned());
     let with_optional_fields = Hello { newest, address, ..ours() };

@@ -174,7 +174,7 @@ impl NetworkState {
         let has_changed = self
             .peer_directory
             .set_inbound_status(peer, format!("its connection was refused: {why}"));
-        if has_changed && matches!(why, SessionError::Hello(HelloError::NoCommonVersion(_))) {
+        if has_changed && matches!(why, SessionError::Hello(error) if error.is_incompatibility()) {
             self.delivery.report_event(DaemonEvent::new(
                 Code::PeerIncompatible,
                 format!("{peer} connected from {source} and was refused: {why}"),

@@ -32,7 +32,7 @@ fn unknown_messages_from_a_later_release_are_skipped_and_counted() {
 
     let peer_info = connection(&alpha, &bravo).peer_info;
     assert_eq!((peer_info.passed_over, peer_info.unknown.as_deref()), (3, Some("gossip")));
-    assert_eq!((peer_info.protocol, peer_info.release.as_deref()), (Some(1), Some("9.9.9")));
+    assert_eq!((peer_info.protocol, peer_info.release.as_deref()), (Some(2), Some("9.9.9")));
     assert!(peer_info.call.unwrap().starts_with("connected from 127.0.0.1:"));
 }
 
@@ -66,11 +66,37 @@ fn a_member_without_a_common_protocol_version_is_refused_and_reported_once() {
         session.write_all(&framed(Class::Hello, &too_new.encode())).unwrap();
         wait_until("bravo is refused", || {
             let state = inbound_state(&alpha, &bravo);
-            state.contains("it supports protocol versions 5 to 7, this release only version 1")
+            state
+                .contains("it supports protocol versions 5 to 7, this release only versions 1 to 2")
         });
     }
 
     alpha.inbox.wait_for_remarks("peer-incompatible", 1);
+}
+
+/// R317
+#[test]
+fn a_member_that_is_too_old_is_refused_and_reported_once_until_it_is_upgraded() {
+    let (alpha, bravo) = alpha_and_the_key_of_bravo();
+    let greet_as = |release: &str, version| {
+        let mut session = session_of(&bravo, &alpha);
+        let hello = Hello { newest: None, release: Some(release.into()), ..hello_of(&bravo) };
+        let message = framed(Class::Message, &encode(&fetch(version)));
+        session.write_all(&[framed(Class::Hello, &hello.encode()), message].concat()).unwrap();
+        session
+    };
+
+    for _ in 0..3 {
+        let _session = greet_as("1.2.0", 1);
+        wait_until("bravo is refused", || inbound_state(&alpha, &bravo).contains("it runs 1.2.0"));
+    }
+    let events = alpha.inbox.wait_for_remarks("peer-incompatible", 1);
+    assert!(events[0].message.contains("upgrade all nodes to 1.3.0 first"), "{events:?}");
+
+    let _session = greet_as("1.3.0", 2);
+    wait_until("only the upgraded member's message is delivered", || {
+        alpha.inbox.received("bravo") == [fetch(2)]
+    });
 }
 
 #[test]

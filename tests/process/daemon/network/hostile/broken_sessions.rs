@@ -139,8 +139,21 @@ fn wrong_hellos(actor: &Actor) -> Vec<Intruder> {
         greeting("H12 cluster", "other cluster", &changed(|h| h.cluster = ClusterId([9; 16]))),
         greeting("H12 generation", "other generation", &changed(|h| h.generation = 99)),
         greeting("H12 name", "it calls itself alpha", &changed(|h| h.node = id("alpha"))),
-        greeting("H13 version 0", "protocol version 0", &changed(|h| h.version = 0)),
-        greeting("H13 version 9999", "protocol version 9999", &changed(|h| h.version = 9_999)),
+        greeting(
+            "R317 an old release",
+            "it runs 1.2.0",
+            &changed(|h| h.release = Some("1.2.0".into())),
+        ),
+        greeting(
+            "H13 version 0",
+            "protocol version 0",
+            &changed(|h| (h.version, h.newest) = (0, None)),
+        ),
+        greeting(
+            "H13 version 9999",
+            "protocol version 9999",
+            &changed(|h| (h.version, h.newest) = (9_999, None)),
+        ),
         instead_of_hello(
             "H21 a message first",
             "unexpected Message frame",

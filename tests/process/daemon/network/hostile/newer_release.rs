@@ -125,9 +125,9 @@ fn unknown_messages_from_a_later_release_are_ignored_and_reported() {
     let status: Value = serde_json::from_str(&status).unwrap();
     let charlie = status["peers"].as_array().unwrap().iter().find(|peer| peer["id"] == "charlie");
     // `said` is the part of the status that describes what charlie has sent. It must show one
-    // ignored message (`passed_over`), and protocol version 1.
+    // ignored message (`passed_over`), and protocol version 2.
     let announced = &charlie.unwrap()["said"];
-    assert_eq!((&announced["passed_over"], &announced["protocol"]), (&1.into(), &1.into()));
+    assert_eq!((&announced["passed_over"], &announced["protocol"]), (&1.into(), &2.into()));
 
     let page = scene.cluster.node(follower).ask(&["doctor", "--all"]).stdout;
     assert!(page.contains("1 message from charlie ignored, such as `gossip`"), "{page}");

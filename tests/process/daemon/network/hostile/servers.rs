@@ -114,7 +114,7 @@ fn invalid_replies_from_a_members_address_are_logged_and_do_not_move_mastership(
     // handshake.
     for (expected, bytes) in [
         ("refused: other cluster", hello_frame_with(|hello| hello.cluster = ClusterId([9; 16]))),
-        ("protocol version 7", hello_frame_with(|hello| hello.version = 7)),
+        ("protocol version 7", hello_frame_with(|hello| (hello.version, hello.newest) = (7, None))),
         ("a Hello frame of 4294967295 bytes", vec![b'H', 255, 255, 255, 255]),
         ("cannot reach charlie: unexpected Message frame", message_frame(&fetch)),
         ("lost the connection to charlie", unsolicited),
