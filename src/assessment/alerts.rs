@@ -2,7 +2,6 @@
 
 use quorate_settings::names;
 use quorate_wire::codes::Code;
-use quorate_wire::control::{PeerReport, StatusReport};
 use quorate_wire::findings::{Effect, Finding, Weight};
 use quorate_wire::monitoring::{MonitoringReport, ObstacleReport};
 
@@ -47,10 +46,6 @@ impl Assessment<'_> {
                 finding = finding.because(self.cause_of_missing_verdicts());
             }
             self.add(finding);
-        }
-
-        if let Some(obstacle) = outdated_release(self.status) {
-            self.add(finding(&obstacle));
         }
 
         // Report monitored targets only as notices. A target that is down does not harm the cluster
@@ -134,41 +129,4 @@ pub fn finding(obstacle: &ObstacleReport) -> Finding {
 
     let finding = Finding::new(weight, code, message, code.row().advice);
     Finding { title: title.clone(), effect: *effect, ..finding }
-}
-
-/// Returns a message that names the voters with a release before 0.5, and explains what they cannot
-/// do (R44). Returns `None` if there are no such voters.
-pub fn outdated_voters(status: &StatusReport) -> Option<String> {
-    outdated_release(status).map(|obstacle| obstacle.message)
-}
-
-/// Checks whether any voter, or this node, runs a release that is too old for monitoring. If so,
-/// returns a report that names those nodes.
-fn outdated_release(status: &StatusReport) -> Option<ObstacleReport> {
-    let outdated = status.peers.iter().filter(|peer| peer.votes() && is_outdated(peer));
-    let mut nodes: Vec<&str> = outdated.map(|peer| peer.id.as_str()).collect();
-    if predates_monitoring(&status.version) {
-        nodes.push(&status.node);
-    }
-    if nodes.is_empty() {
-        return None;
-    }
-
-    let message = format!("a release before 0.5 runs on {}", names::listed(&nodes));
-    let detail = ": such a node votes, but neither probes nor becomes master while cluster.yaml \
-                  has checks or contacts";
-    Some(ObstacleReport::new(Code::CannotMonitor, Effect::Risk, message).with_detail(detail))
-}
-
-fn is_outdated(peer: &PeerReport) -> bool {
-    match &peer.said.release {
-        Some(release) => predates_monitoring(release),
-        // A peer that reports a protocol version but no release number runs one of the earliest
-        // releases.
-        None => peer.said.protocol.is_some(),
-    }
-}
-
-fn predates_monitoring(release: &str) -> bool {
-    ["0.1.", "0.2.", "0.3.", "0.4."].iter().any(|series| release.starts_with(series))
 }

@@ -15,8 +15,7 @@
 //! report findings about themselves, such as a failed disk. If one finding explains another, it is
 //! recorded as the cause and is shown first.
 //!
-//! This crate does not read clocks, files or sockets. Only the module `older` parses texts from
-//! other releases.
+//! This crate does not read clocks, files or sockets.
 
 pub mod alerts;
 mod causes;
@@ -24,7 +23,6 @@ pub mod connectivity;
 mod impact;
 mod links;
 mod mastership;
-pub mod older;
 mod programs;
 mod redundancy;
 mod services;

@@ -117,7 +117,6 @@ impl Assessment<'_> {
             | ServiceProblem::Outdated
             | ServiceProblem::Removed => return None,
             ServiceProblem::Missing => subject.missing_file(why),
-            ServiceProblem::OlderRelease => subject.not_ready("release", why, "see upgrade.md"),
             ServiceProblem::FailedStop => {
                 let advice = format!(
                     "correct its `stop`; or clean up by hand, then run quorate fence-confirm {id} \

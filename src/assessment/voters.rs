@@ -4,9 +4,9 @@
 use quorate_system::failure::split_advice;
 use quorate_wire::codes::Code;
 use quorate_wire::control::{PeerReport, StatusReport};
-use quorate_wire::findings::{Finding, Weight};
+use quorate_wire::findings::{Finding, Weight, first_clause};
 
-use super::{Assessment, older};
+use super::{Assessment};
 
 /// The time, in milliseconds, after which an unfinished disk write counts as stalled.
 const WRITE_STALLED_MS: u64 = 5_000;
@@ -22,7 +22,7 @@ pub fn disk(status: &StatusReport, writing_ms: Option<u64>) -> Vec<Finding> {
     // `withdrawn` and `identity_problems` both hold reasons to doubt this node's identity.
     for why in status.withdrawn.iter().chain(&status.identity_problems) {
         let finding = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on(node);
-        found.push(Finding { title: older::first_clause(why), ..finding });
+        found.push(Finding { title: first_clause(why), ..finding });
     }
 
     let fault = disk_fault(status, writing_ms).map(|it| it.on(node));
@@ -113,11 +113,7 @@ impl Assessment<'_> {
     /// Returns the finding for a reachable voter from which no self-report is available.
     fn unreported(&self, peer: &PeerReport) -> Finding {
         let message = format!("{} has not reported its own state", peer.id);
-        if !peer.said.shares_findings {
-            let advice = format!("upgrade {0}, or run quorate doctor on {0}", peer.id);
-            Finding::expected(Code::NotReported, message, advice)
-                .with_detail(": its release is older")
-        } else if !peer.said.is_calling {
+        if !peer.said.is_calling {
             // The peer has closed its connection. It still counts as reachable only because
             // `dead_after` has not yet passed since its last message.
             let message = format!("{} has closed its connection", peer.id);
@@ -339,9 +335,8 @@ impl Assessment<'_> {
 fn with_node_name(finding: &Finding) -> Finding {
     let mut finding = finding.clone();
     if finding.title.is_none() {
-        // Releases up to 0.12 send no title. Use the first clause, because the full message is too
-        // detailed for a headline.
-        finding.title = older::first_clause(&finding.message);
+        // The full message may be too detailed for a headline.
+        finding.title = first_clause(&finding.message);
     }
 
     if let Some(node) = &finding.node {

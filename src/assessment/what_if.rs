@@ -204,9 +204,8 @@ fn succession(ranking: &RankingReport, id: &str, role: Option<MemberRole>) -> Su
         Some(node) if node.rank.is_some() => Succession::Ready,
         Some(node) if node.last_resort => Succession::LastResort,
         Some(_) => Succession::Never,
-        // The node is missing from the ranking, for example because an older daemon sends no
-        // ranking. Decide by the node's role: assume that a full voter can take over, and that a
-        // witness cannot.
+        // The node is missing from the ranking. Decide by the node's role: assume that a full
+        // voter can take over, and that a witness cannot.
         None if role == Some(MemberRole::Voter) => Succession::Ready,
         None => Succession::Never,
     }

@@ -16,7 +16,7 @@
 
 use std::ffi::OsString;
 
-use crate::command::{CommandSpec, Flag, GLOBAL_FLAGS};
+use crate::command::{Flag, GLOBAL_FLAGS};
 use crate::commands::{self, FULL_ONLY};
 use crate::help;
 

@@ -8,7 +8,6 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use quorate_assessment::older;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::peer_credentials::Credentials;
@@ -403,8 +402,7 @@ impl Answer for () {
 
 impl Answer for StatusReport {
     fn from_response(response: Response) -> Option<Self> {
-        let Response::Status(mut report) = response else { return None };
-        older::interpret(&mut report);
+        let Response::Status(report) = response else { return None };
         (report.schema == SCHEMA).then_some(*report)
     }
 }

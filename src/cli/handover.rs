@@ -26,12 +26,7 @@ pub(crate) fn end_hold_off(
     }
 
     let request = Request::Online { node: name.to_owned() };
-    match client::ask(socket, &request, ANSWER_LIMIT) {
-        Ok(()) => {}
-        // A daemon of the previous release does not support `Request::Online`.
-        Err(ClientError::Refused(_)) => return Ok(false),
-        Err(error) => return Err(error.into()),
-    }
+    client::ask::<()>(socket, &request, ANSWER_LIMIT)?;
 
     let asked = Stopwatch::start();
     while is_held_off(&client::status(socket, ANSWER_LIMIT)?, name) {

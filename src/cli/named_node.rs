@@ -9,10 +9,8 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use quorate_node::setup::inspect;
 use quorate_settings::paths::{NamedFiles, ResolvedPath};
-use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::control::{Request, Response};
 
 use crate::client::{Client, ClientError};
 
@@ -21,31 +19,16 @@ use crate::client::{Client, ClientError};
 pub(crate) fn check(
     socket: &ResolvedPath,
     named: &NamedFiles,
-    connect: impl Fn() -> Result<Client, ClientError>,
+    connect: impl FnOnce() -> Result<Client, ClientError>,
 ) -> Result<(), ClientError> {
-    let named_config = named.config.as_ref();
-    let named_state = named.state_dir.as_ref();
-
     let mut client = connect()?;
-    let mismatch = match client.call(&Request::Files {}) {
-        Ok(Response::Files { config, state_dir }) => {
-            let other_config = named_config.filter(|it| is_other_file(&it.path, &config));
-            other_config.or(named_state.filter(|it| is_other_file(&it.path, &state_dir)))
-        }
-        Ok(_) => return Err(client.unexpected_reply()),
-        // Releases up to 1.0 do not report their files, so compare what the files contain.
-        Err(ClientError::Refused(_)) => {
-            let status: StatusReport = connect()?.call(&Request::Status {})?;
-            let other_config =
-                named_config.filter(|it| differs(inspect::node_name(&it.path), &status.node));
-            other_config
-                .or(named_state
-                    .filter(|it| differs(inspect::storage_id(&it.path), &status.storage)))
-        }
-        Err(error) => return Err(error),
+    let Response::Files { config, state_dir } = client.call(&Request::Files {})? else {
+        return Err(client.unexpected_reply());
     };
 
-    let Some(file) = mismatch else { return Ok(()) };
+    let other_config = named.config.as_ref().filter(|it| is_other_file(&it.path, &config));
+    let other_state = named.state_dir.as_ref().filter(|it| is_other_file(&it.path, &state_dir));
+    let Some(file) = other_config.or(other_state) else { return Ok(()) };
     Err(ClientError::OtherNode(format!(
         "the daemon at {} (from {}) does not use {} (from {}), so it belongs to another node: \
          name the right daemon with --socket or --home",
@@ -67,13 +50,5 @@ fn is_other_file(named: &Path, used: &str) -> bool {
     match identity(named) {
         Ok(named) => identity(Path::new(used)).ok() != Some(named),
         Err(error) => error.kind() != ErrorKind::PermissionDenied,
-    }
-}
-
-/// Returns whether a named file is missing, or contains another value than the daemon `reported`.
-fn differs(stored: Result<String, Failure>, reported: &str) -> bool {
-    match stored {
-        Ok(stored) => stored != reported,
-        Err(failure) => failure.exit == Exit::NoInput,
     }
 }

@@ -127,7 +127,7 @@ impl ApplyFlags {
             return report_conflicts(&merged.differences);
         }
 
-        let document = preview(socket, &before.document, &merged.text, name, console)?;
+        let document = preview(&before.document, &merged.text, name, console)?;
         self.try_checks(socket, &document, &merged.checks, console)?;
 
         if let Some(note) = &default_note {
@@ -377,7 +377,6 @@ impl ApplyFlags {
 /// Reviews the edit from `before` to the merged `text`, shows it, and returns the new document.
 /// `name` is the name of the imported file.
 fn preview(
-    socket: &ResolvedPath,
     before: &ClusterDocument,
     text: &str,
     name: &str,
@@ -389,7 +388,7 @@ fn preview(
     let review = review::accepted(before, &edited).map_err(refusal)?;
 
     console.print(&difference(&before.source, &edited.document.source, ["committed", "wanted"]))?;
-    review::show_warnings(socket, &review, &edited.document, console)?;
+    review::show_warnings(&review, console);
     review::show_consequences(&review, console);
     Ok(edited.document)
 }

@@ -80,14 +80,10 @@ pub struct Successor {
     #[serde(default)]
     pub has_ended: bool,
     /// A hash that identifies the recovered cluster and, unlike `cluster`, is the same in every
-    /// session. Releases before 0.7 do not send it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tag: Option<Tag>,
-    /// Whether the forced recovery is complete, which requires all of the following:
-    ///
-    /// - The recovered cluster has had a master.
-    /// - An operator has removed the `forced` line from its cluster.yaml.
-    /// - Its voters all run a release that can settle with the old cluster which cluster continues.
+    /// session.
+    pub tag: Tag,
+    /// Whether the forced recovery is complete: the recovered cluster has had a master, and an
+    /// operator has removed the `forced` line from its cluster.yaml.
     #[serde(default)]
     pub is_complete: bool,
 }
@@ -114,8 +110,7 @@ pub enum ClusterAnswer {
         /// The term of the recovered cluster's newest cluster.yaml.
         term: Term,
         /// Details about the recovered cluster.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        successor: Option<Successor>,
+        successor: Successor,
         /// Proof that the answering node was a member of the old cluster, for an asking node that
         /// does not recognize the answering node's key.
         ///
@@ -137,8 +132,7 @@ pub struct SameCluster {
     pub storage: StorageId,
     /// Whether the answering node's cluster.yaml lists the asking node, by key or by storage id.
     pub lists_you: bool,
-    /// Whether the asking node is listed as an observer, which has no vote. Releases up to 0.2.0 do
-    /// not send this field.
+    /// Whether the asking node is listed as an observer, which has no vote.
     #[serde(default)]
     pub as_observer: bool,
     /// The current master, if the answering node knows one.
@@ -146,7 +140,6 @@ pub struct SameCluster {
     pub master: Option<NodeId>,
     /// Whether the answering node's cluster keeps running, or stops in favour of the asking node's
     /// cluster. It is set only if the asking node's cluster was created by a forced recovery.
-    /// Releases before 0.7 never send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
     /// The earlier clusters that this cluster replaced through forced recoveries. The list is sent
@@ -161,7 +154,7 @@ impl SameCluster {
     /// Returns whether the answering node's cluster keeps running, or stops in favour of the
     /// recovered cluster that sent the query.
     ///
-    /// Releases before 0.7 send no verdict, and never stop. For them, the result is `Continues` if
+    /// An asking node that has proved nothing gets no verdict. The result is then `Continues` if
     /// the answering node knows a master, and `NoMaster` otherwise.
     pub fn verdict(&self) -> Verdict {
         let by_master = if self.master.is_some() { Verdict::Continues } else { Verdict::NoMaster };

@@ -165,8 +165,7 @@ pub(crate) struct Header {
     pub(crate) position: Position,
     pub(crate) revision: u64,
     pub(crate) hash: Hash,
-    /// The author and time of the edit that produced this cluster.yaml. Older releases neither send
-    /// nor read this field.
+    /// The author and time of the edit that produced this cluster.yaml.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) byline: Option<Byline>,
 }

@@ -151,13 +151,11 @@ pub enum Request {
     /// Asks the master to change the replicated record of cron jobs. Answered by `Response::Taken`.
     ChangeJobs { change: JobChange },
     /// Masks the secrets known to this node in `text`, the output of a job. Answered by
-    /// `Response::Masked`. Releases up to 0.11 reject this request.
+    /// `Response::Masked`.
     Mask { text: String },
-    /// Asks whether this node is the active master. Answered by `Response::Acting`. Releases up to
-    /// 0.10 reject this request.
+    /// Asks whether this node is the active master. Answered by `Response::Acting`.
     Acting {},
-    /// Asks which files the daemon uses. Answered by `Response::Files`. Releases up to 1.0 reject
-    /// this request.
+    /// Asks which files the daemon uses. Answered by `Response::Files`.
     Files {},
     /// Reports that all processes which the client ran in `term` have ended. Valid only after
     /// `Hold`, and not answered.

@@ -26,7 +26,6 @@ pub struct Finding {
     /// A description of the problem.
     pub message: String,
     /// A short form of `message` for use as a headline. It is missing if `message` is short enough.
-    /// Releases up to 0.12 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// What an operator should do about the problem.
@@ -226,7 +225,7 @@ pub struct SelfReport {
     /// An actual address of the sender's machine, if that machine does not have the address that
     /// cluster.yaml lists for it.
     pub moved_to: Option<String>,
-    /// The Ethernet addresses of the sender's machine. Release 0.10 does not send them.
+    /// The Ethernet addresses of the sender's machine.
     pub hardware: BTreeSet<String>,
     /// The voters that the sender reaches through a gateway, each with the gateway's Ethernet
     /// address.
@@ -299,4 +298,11 @@ fn shorten_texts(finding: &mut Finding) {
 
 fn shorten(text: &mut String) {
     *text = one_line(text, TEXT_BYTES_MAX);
+}
+
+/// Returns the first clause of `sentence`, or `None` if it has only one clause. It serves as the
+/// title of a message that comes without one.
+pub fn first_clause(sentence: &str) -> Option<String> {
+    let ends = [": ", "; ", ", so "].into_iter().filter_map(|it| sentence.find(it));
+    ends.min().map(|end| sentence[..end].to_owned())
 }

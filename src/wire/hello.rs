@@ -30,35 +30,6 @@ pub const SPOKEN: Versions = Versions { oldest: 1, newest: 2 };
 /// The major and the minor number of the oldest release that may be a peer (R317).
 const OLDEST_PEER: (u32, u32) = (1, 3);
 
-/// A number that says which optional features a release supports, within one protocol version. Each
-/// level includes the lower ones.
-///
-/// Some features write data that an older voter would drop or misread. They are used only once all
-/// voters run a release of the required level.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-pub struct FeatureLevel(u32);
-
-impl FeatureLevel {
-    /// The level of release 0.7. It adds incidents about nodes, and named records that are
-    /// replicated with cluster.yaml.
-    pub const RECORDS: Self = Self(1);
-    /// The level of release 0.8. It adds checks of the kinds `process` and `unit`.
-    pub const SERVICES: Self = Self(2);
-    /// The level of release 0.9. It adds warnings, more configuration keys for checks and contacts,
-    /// and the web interface.
-    pub const WARNINGS: Self = Self(3);
-    /// The level of release 0.10. It adds the `uplink` key, public status pages for groups, and
-    /// Argon2id password hashes.
-    pub const UPLINK: Self = Self(4);
-    /// The feature level of this release.
-    pub const CURRENT: Self = Self::UPLINK;
-
-    /// Whether this is the lowest level, that of releases before 0.7.
-    fn is_base(&self) -> bool {
-        *self == Self::default()
-    }
-}
-
 /// The maximum length of a release name, in bytes.
 const RELEASE_MAX: usize = 32;
 /// The maximum length of an address: a host name of 253 characters and a port.
@@ -94,8 +65,7 @@ impl fmt::Display for Versions {
 /// The first message that each side of a session sends.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hello {
-    /// The oldest protocol version that the sender supports. The first release of quorate checks
-    /// only this field, and ignores `newest`.
+    /// The oldest protocol version that the sender supports.
     pub version: u32,
     /// The newest protocol version that the sender supports, if that differs from `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,9 +73,6 @@ pub struct Hello {
     /// The sender's release, which must not be older than `OLDEST_PEER`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
-    /// The features that the sender supports. Releases before 0.7 do not send this field.
-    #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
-    pub level: FeatureLevel,
     /// Whether the sender is the small build, which neither probes nor sends alerts.
     #[serde(default, skip_serializing_if = "is_false")]
     pub small: bool,
@@ -146,21 +113,6 @@ pub struct Hello {
     /// in which the receiver was a member are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<ClusterId>,
-    /// Whether the sender accepts `Progress` frames.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub hears_progress: bool,
-    /// Whether the sender accepts `Delta` frames.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub deltas: bool,
-    /// Whether the sender accepts `Holdings`, `Part` and `LastPart` frames.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub patches: bool,
-    /// Whether the sender accepts `Callback` frames.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub callbacks: bool,
-    /// Whether the sender sends and accepts `Findings` frames.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub findings: bool,
     /// The sender's local IP address on this connection. If the receiver sees a different source
     /// address, there is a NAT between the two. The field is set only by the side that opens the
     /// connection, and only if its hello has no `address`.
@@ -170,6 +122,20 @@ pub struct Hello {
     /// cluster.yaml. This may include an entry for the receiver.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<NodeId, String>,
+}
+
+/// A hello as it is sent. It also announces features that every peer has, because the previous
+/// release uses a feature only if it is announced. This release does not read these fields.
+#[derive(Serialize)]
+struct SentHello<'a> {
+    #[serde(flatten)]
+    hello: &'a Hello,
+    level: u32,
+    hears_progress: bool,
+    deltas: bool,
+    patches: bool,
+    callbacks: bool,
+    findings: bool,
 }
 
 /// The maximum length of a boot identifier, in bytes.
@@ -255,15 +221,13 @@ impl HelloError {
 }
 
 impl Hello {
-    /// Creates the hello of this process. It contains no addresses yet, and announces support for
-    /// none of the optional frame classes.
+    /// Creates the hello of this process. It contains no addresses yet.
     pub fn of(identity: &Identity, instance: u64, sequence: u64) -> Self {
         let Versions { oldest, newest } = SPOKEN;
         Self {
             version: oldest,
             newest: (newest != oldest).then_some(newest),
             release: Some(env!("CARGO_PKG_VERSION").into()),
-            level: FeatureLevel::CURRENT,
             small: !extension::is_full(),
             address: None,
             http: None,
@@ -278,11 +242,6 @@ impl Hello {
             doubled: false,
             former: None,
             earlier: Vec::new(),
-            hears_progress: false,
-            deltas: false,
-            patches: false,
-            callbacks: false,
-            findings: false,
             source: None,
             places: BTreeMap::new(),
         }
@@ -319,7 +278,16 @@ impl Hello {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("a hello always serializes")
+        let sent = SentHello {
+            hello: self,
+            level: 4,
+            hears_progress: true,
+            deltas: true,
+            patches: true,
+            callbacks: true,
+            findings: true,
+        };
+        serde_json::to_vec(&sent).expect("a hello always serializes")
     }
 
     /// Returns the range of protocol versions that the sender supports.

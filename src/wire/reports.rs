@@ -47,7 +47,7 @@ pub struct StatusReport {
     pub storage: String,
     /// The daemon's version.
     pub version: String,
-    /// A one-sentence summary of the cluster's state; null from daemons up to release 0.3.
+    /// A one-sentence summary of the cluster's state.
     pub summary: Option<SummaryReport>,
     /// The known and possible problems, with causes listed before their effects. `quorate doctor`
     /// prints these.
@@ -56,7 +56,7 @@ pub struct StatusReport {
     /// This node's role in cluster.yaml: `voter`, `witness` or `observer`; null if it is not a
     /// member.
     pub member: Option<Word<MemberRole>>,
-    /// Whether this node could vote now; null from daemons before release 0.10.
+    /// Whether this node could vote now.
     pub vote_ready: Option<bool>,
     /// Groups of voters that share a machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -406,7 +406,7 @@ pub struct ClockReport {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SaidReport {
-    /// The peer's release; null before the first session, or if the peer is too old to report it.
+    /// The peer's release; null before the first session.
     pub release: Option<String>,
     /// The version of the node protocol that is used with the peer; null before the first session.
     pub protocol: Option<u32>,
@@ -422,10 +422,6 @@ pub struct SaidReport {
     /// Whether the peer's connection to this node is open.
     #[serde(default)]
     pub is_calling: bool,
-    /// Whether the peer runs a release that shares its findings (problems on that node) with other
-    /// nodes.
-    #[serde(default)]
-    pub shares_findings: bool,
     /// The number of messages from the peer that were ignored, because this release does not know
     /// their type.
     pub passed_over: u64,
@@ -530,7 +526,7 @@ pub struct SummaryReport {
     /// The state of the services, the most severe problem that the node knows of, and the first
     /// step to fix it. If there is no problem, the text says that all is well.
     pub text: String,
-    /// A short form of `text`, without details or advice. Releases up to 0.10 do not send it.
+    /// A short form of `text`, without details or advice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
 }

@@ -34,8 +34,6 @@ pub const RECORDED_ADDRESSES_MAX: usize = 4;
 
 /// The name under which `ServiceRecord` is replicated.
 pub const SERVICE_RECORD: &str = "services";
-/// The reason that is reported for a node whose release does not support services.
-pub const OLDER_RELEASE: &str = "its release cannot run services: upgrade it";
 /// The reason that is reported for a node that is not ready because it is still starting a
 /// service's `backup` steps.
 pub const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
@@ -414,8 +412,6 @@ pub enum ServiceProblem {
     NeverLeads,
     /// The node does not answer.
     Unreachable,
-    /// The node's release does not support services.
-    OlderRelease,
     /// The node lacks the service file.
     Missing,
     /// The node's service file is invalid.

@@ -31,8 +31,7 @@ pub const TOKEN_MAX: usize = 4_096;
 /// The maximum number of members in a token.
 pub const SEEDS_MAX: usize = 9;
 /// The placeholder key that marks the new node's own address in a token, where that address is
-/// stored in the list of members. Earlier releases mistake the entry for a real member. That is
-/// harmless, because they just fail to connect to it.
+/// an entry in the list of members.
 const NO_KEY: [u8; 16] = [0; 16];
 /// Length of the checksum at the end, in bytes.
 const CHECKSUM: usize = 4;

@@ -41,7 +41,7 @@ impl<T: Vocabulary> Word<T> {
     }
 }
 
-/// The default is the empty string. It is used for a field that an earlier release does not send.
+/// The default is the empty string. It is used for a field that is absent.
 impl<T> Default for Word<T> {
     fn default() -> Self {
         Self::Unknown(String::new())

@@ -262,22 +262,6 @@ fn one_full_node_with_two_small_witnesses_reports_an_outage_and_the_recovery() {
     });
 }
 
-/// R195
-#[test]
-fn a_small_master_rejects_checks_sent_by_a_release_that_predates_the_small_build() {
-    let Some(small) = small_build() else { return };
-    let Some(older) = previous_release::program("0.9.0") else { return };
-    let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
-        nodes[0].program = small;
-        nodes[1].program = older;
-    });
-    cluster.start();
-    cluster.make_master("alpha");
-
-    apply(&mut cluster, "bravo", CHECK).refused(1, &["transfer"]);
-    assert!(!cluster.node("alpha").ask(&["show"]).printed().contains("checks"));
-}
-
 #[test]
 fn a_small_witness_refuses_contact_list_and_recover_in_a_cluster_with_checks() {
     let Some(small) = small_build() else { return };

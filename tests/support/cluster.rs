@@ -129,10 +129,8 @@ impl Cluster {
                 return Some(());
             }
 
-            // `--wait 0s` keeps `transfer` from waiting for the services to start. Earlier releases
-            // lack that flag, and never wait for them.
-            let flags: &[&str] = if requester.is_this_build() { &["--wait", "0s"] } else { &[] };
-            let transfer = requester.ask(&[&["transfer", name], flags].concat());
+            // `--wait 0s` keeps `transfer` from waiting for the services to start.
+            let transfer = requester.ask(&["transfer", name, "--wait", "0s"]);
             // If the test fails, this tells why the transfer was refused.
             eprint!("{}", transfer.stderr);
             (transfer.code == 0).then_some(())

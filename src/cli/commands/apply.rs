@@ -296,7 +296,7 @@ fn propose(
     let new = &edited.document;
 
     let review = review::accepted(before, edited).map_err(invalid)?;
-    review::show_warnings(socket, &review, new, console)?;
+    review::show_warnings(&review, console);
     if options.format == Format::Text {
         console.print(&difference(&current.document.source, &new.source, ["committed", name]))?;
     }

@@ -152,7 +152,7 @@ fn propose_edit(
 ) -> Outcome {
     loop {
         let ReviewedEdit { document, review } = &edit;
-        review::show_warnings(socket, review, document, console)?;
+        review::show_warnings(review, console);
         refuse_revoked(socket, &before, document)?;
         let title = format!("revision {}", before.report.revision);
         console.print(&difference(&before.document.source, &document.source, [&title, "yours"]))?;

@@ -7,11 +7,9 @@
 use std::{fs, io};
 
 use quorate_node::network::operator_client::new_key;
-use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
 use quorate_settings::names;
 use quorate_settings::operators::{Operator, Permission};
-use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
@@ -21,11 +19,10 @@ use quorate_wire::words::EditVerdict;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Nodes;
 use crate::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, QUERYING, UNDECIDED, UNREACHABLE, action,
-    option, spec, switch,
+    option, spec,
 };
 use crate::edit::current::CurrentDocument;
 use crate::edit::propose::{conclude, edited};
@@ -33,54 +30,16 @@ use crate::query::selection::{SELECTING, Selection};
 use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Format};
 
-/// Checks that it is safe to add an operator.
-///
-/// Adding the first operator creates the `operators` section in cluster.yaml. A node whose release
-/// does not know that section could then not become master (R44). So before the first operator is
-/// added, all voters must be known to run the same release as this node.
-fn check_releases(socket: &ResolvedPath) -> Result<(), Failure> {
-    if !CurrentDocument::of(socket)?.document.operators.is_empty() {
-        return Ok(());
-    }
-
-    let status = client::status(socket, ANSWER_LIMIT)?;
-    // Find a voter that has not reported the same release as this node's. An unknown release counts
-    // as different, because it may be older.
-    let mut voters = status.peers.iter().filter(|peer| peer.role == MemberRole::Voter);
-    let Some(other) = voters.find(|peer| peer.said.release.as_ref() != Some(&status.version))
-    else {
-        return Ok(());
-    };
-
-    let message = format!(
-        "{} runs {}, and this node {}. A release that does not support `operators` cannot be \
-         master once cluster.yaml has them: finish the upgrade, or use --force",
-        other.id,
-        other.said.release.as_deref().unwrap_or("an unknown release"),
-        status.version
-    );
-    Err(Failure::new(Exit::NeedsForce, message))
-}
-
 pub(super) const ADD: CommandSpec = CommandSpec {
     operand: Operand::One("OPERATOR"),
-    flags: &[
-        option("permission", "LEVEL", "read (default), operate or admin"),
-        switch("force", "also if a voter may run an older release"),
-    ],
+    flags: &[option("permission", "LEVEL", "read (default), operate or admin")],
     about: "Creates a key, lists its fingerprint in cluster.yaml, and prints the key file;\n\
          the cluster keeps no copy. On another machine, --host reads it from\n\
          --operator-key, $QUORATE_OPERATOR_KEY, or ~/.config/quorate/operator.key (for\n\
          root: /etc/quorate/operator.key). `read` allows queries, `operate` also\n\
          handovers, standby and maintenance, and `admin` every change. See\n\
          remote.md.",
-    exits: &[
-        (1, "rejected, or the name is taken"),
-        UNREACHABLE,
-        UNDECIDED,
-        DENIED,
-        (107, "a voter runs another release: it needs --force"),
-    ],
+    exits: &[(1, "rejected, or the name is taken"), UNREACHABLE, UNDECIDED, DENIED],
     examples: "quorate operator add laptop --permission operate > operator.key",
     ..spec("operator add", Nodes, "issue a key for --host", add)
 };
@@ -88,12 +47,8 @@ pub(super) const ADD: CommandSpec = CommandSpec {
 fn add(args: &mut Args) -> Parsed {
     let name = operator(args)?;
     let requested = permission(args)?;
-    let is_forced = args.has("force");
 
     action(move |paths, console| {
-        if !is_forced {
-            check_releases(&paths.socket)?;
-        }
         protect_output(console)?;
 
         let (private_key, pin) = new_key(&name);

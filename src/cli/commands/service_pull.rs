@@ -326,8 +326,7 @@ impl Pull<'_> {
 
     /// Prints a note for each service that exists on some node, but is unknown to the master.
     ///
-    /// Such a service may have been removed from the cluster while the master ran release 0.10,
-    /// which does not record removals. That is only a guess, so the service's file is not deleted.
+    /// The cluster has no record that such a service was removed, so its file is not deleted.
     fn note_other_services(
         &self,
         wanted: &BTreeSet<String>,

@@ -10,7 +10,7 @@ use quorate_wire::control::{Request, Response, StatusReport};
 use quorate_wire::json::milliseconds;
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
+use crate::client::{self, ANSWER_LIMIT, Answer};
 use crate::command::CommandGroup::Query;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, spec, switch,
@@ -59,17 +59,8 @@ pub(super) const IS_MASTER: CommandSpec = CommandSpec {
 fn is_master(_: &mut Args) -> Parsed {
     action(|paths, _| {
         let asked = Stopwatch::start();
-        let age_ms = || milliseconds(asked.elapsed());
-
-        let may_act = match client::ask(&paths.socket, &Request::Acting {}, ANSWER_LIMIT) {
-            Ok(ActingLeft(left_ms)) => left_ms.is_some_and(|left| left > age_ms()),
-            // Daemons up to release 0.10 reject `Request::Acting`, so read their status instead.
-            Err(ClientError::Refused(_)) => {
-                is_acting(&client::status(&paths.socket, ANSWER_LIMIT)?, age_ms())
-            }
-            Err(error) => return Err(error.into()),
-        };
-        Ok(yes_or_no(may_act))
+        let ActingLeft(left_ms) = client::ask(&paths.socket, &Request::Acting {}, ANSWER_LIMIT)?;
+        Ok(yes_or_no(left_ms.is_some_and(|left| left > milliseconds(asked.elapsed()))))
     })
 }
 

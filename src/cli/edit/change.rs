@@ -30,7 +30,7 @@ use quorate_wire::words::EditVerdict;
 
 use self::impact::CheckedChange;
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, ClientError};
+use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::edit::current::CurrentDocument;
 use crate::edit::lock::EditLock;
@@ -285,7 +285,7 @@ impl PendingChange<'_> {
         let new = &edited.document;
         let review = review::accepted(old, edited).map_err(|it| invalid_change(self.change, it))?;
 
-        review::show_warnings(self.socket, &review, new, console)?;
+        review::show_warnings(&review, console);
         let checked = CheckedChange::check_impact(self.socket, old, new, self.flags, console)?;
         review::show_consequences(&review, console);
 
@@ -545,12 +545,7 @@ fn send_address_to_daemon(
     }
 
     let request = Request::Locate { node: id.to_string(), address: address.clone() };
-    match client::ask(socket, &request, ANSWER_LIMIT) {
-        Ok(()) => {}
-        // A daemon of an earlier release does not support `Request::Locate`.
-        Err(ClientError::Refused(_)) => return Ok(None),
-        Err(error) => return Err(error.into()),
-    }
+    client::ask::<()>(socket, &request, ANSWER_LIMIT)?;
 
     let hint = format!("{} now looks for {id} at {address}", status.node);
     console.note(&format!(

@@ -1,17 +1,15 @@
 //! Presents the review of an edit on the command line, and asks before a maintenance window is lost.
 
-use std::io::{self, IsTerminal};
+use std::io::IsTerminal;
 
-use quorate_assessment::alerts::outdated_voters;
 use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
-use quorate_settings::paths::ResolvedPath;
 use quorate_settings::review::{self, EditReview, EndedOverride};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 
-use crate::client::{self, ANSWER_LIMIT};
+use crate::client::{self};
 use crate::command::{Flag, switch};
 use crate::edit::rebase::ask_yes_or_no;
 use crate::terminal::console::Console;
@@ -23,23 +21,11 @@ pub fn accepted(old: &ClusterDocument, edited: &EditedDocument) -> Result<EditRe
     review::review(old, edited, clock::wall_ms()).accepted()
 }
 
-/// Prints the warnings of `review`. Also warns if `new` uses monitoring, but some voters run a
-/// release that does not support it.
-pub fn show_warnings(
-    socket: &ResolvedPath,
-    review: &EditReview,
-    new: &ClusterDocument,
-    console: &mut Console<'_>,
-) -> Result<(), Failure> {
+/// Prints the warnings of `review`.
+pub fn show_warnings(review: &EditReview, console: &mut Console<'_>) {
     for warning in &review.warnings {
         console.note(warning);
     }
-    if new.config.is_monitoring
-        && let Some(warning) = outdated_voters(&client::status(socket, ANSWER_LIMIT)?)
-    {
-        console.note(&format!("warning: {warning}; upgrade all voters"));
-    }
-    Ok(())
 }
 
 /// Prints what is easily overlooked in the diff of an edit.

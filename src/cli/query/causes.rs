@@ -19,7 +19,7 @@ pub(super) struct CauseList<'a> {
     report: &'a StatusReport,
     causes: Causes<'a>,
     /// The most severe finding, provided that the status's summary line describes it. `None` if the
-    /// summary is about something else, as can happen with an older daemon.
+    /// summary is about something else.
     first: Option<&'a Finding>,
     /// The root causes that are listed below the summary line. All of them need action.
     further: Vec<&'a Finding>,

@@ -126,44 +126,17 @@ fn serve_request(stream: &mut UnixStream, answers: &[Response]) -> Request {
 /// A short timeout for requests that are never answered.
 const WAIT: Duration = Duration::from_millis(30);
 
-/// Returns the exit code of `is-master` against a daemon of release 0.10. That daemon rejects the
-/// `Acting` request, so the command falls back to a status request and receives `report`.
-fn is_master_by_status(report: StatusReport) -> u8 {
-    let test_node = TestNode::new();
-    let listener = UnixListener::bind(test_node.directory.path().join("socket")).unwrap();
-
-    let message = "invalid frame: unknown variant `acting`".into();
-    let refusal = Response::Error(ErrorReport { message, retry: false, denied: false });
-    let answer = move |answer| serve_request(&mut listener.accept().unwrap().0, &[answer]);
-    let answers = [refusal, Response::Status(Box::new(report))];
-    let daemon = std::thread::Builder::new().spawn(move || answers.map(answer)).unwrap();
-
-    let code = test_node.run("is-master").code;
-    assert_eq!(daemon.join().unwrap(), [Request::Acting {}, Request::Status {}]);
-    code
-}
-
 #[test]
 fn is_master_succeeds_only_while_the_lease_is_valid() {
     for (left_ms, code) in [(Some(3_000), 0), (Some(0), 1), (None, 1)] {
         let (ran, sent) = TestNode::new().ask("is-master", Response::Acting { left_ms });
         assert_eq!((ran.code, sent), (code, Request::Acting {}));
     }
-
-    // With a daemon of release 0.10, the command derives the answer from the status report.
-    assert_eq!(is_master_by_status(master()), 0);
-    assert_eq!(is_master_by_status(follower()), 1);
-    assert_eq!(is_master_by_status(StatusReport { acting_left_ms: Some(0), ..master() }), 1);
-    assert_eq!(is_master_by_status(StatusReport { acting_left_ms: None, ..master() }), 1);
-    assert_eq!(is_master_by_status(StatusReport { role: "stopping".into(), ..master() }), 1);
-    assert_eq!(is_master_by_status(StatusReport { role: "winner".into(), ..master() }), 1);
 }
 
 /// H71
 #[test]
-fn is_master_exits_with_75_on_an_unknown_schema_a_refusal_or_a_closed_connection() {
-    assert_eq!(is_master_by_status(StatusReport { schema: 2, ..master() }), 75);
-
+fn is_master_exits_with_75_on_a_refusal_or_a_closed_connection() {
     let refusal = ErrorReport { message: "too many clients".into(), retry: true, denied: false };
     let (ran, _) = TestNode::new().ask("is-master", Response::Error(refusal));
     assert_eq!((ran.code, ran.message.as_str()), (75, "too many clients"));

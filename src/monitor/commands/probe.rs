@@ -10,7 +10,7 @@ use quorate_cli::args::Args;
 use quorate_cli::client::ClientError;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
-    CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec, switch,
+    CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec,
 };
 use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::input::{self, invalid};

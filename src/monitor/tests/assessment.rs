@@ -38,7 +38,6 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
         hears: voters.iter().filter(|other| *other != id).map(|id| (*id).into()).collect(),
         said: SaidReport {
             is_calling: true,
-            shares_findings: true,
             protocol: Some(1),
             release: Some("0.10.0".into()),
             ..SaidReport::default()
@@ -513,7 +512,7 @@ fn causes_that_need_different_actions_have_different_remedies() {
     use LinkState::{
         Connected, OtherNode, OtherProtocol, Refused, Unanswered, Unresolved, WrongKey,
     };
-    use ServiceProblem::{CannotRun, FailedStop, Missing, OlderRelease};
+    use ServiceProblem::{CannotRun, FailedStop, Missing};
     let first_advice = |mut scene: Scene| scene.assessed().findings.remove(0).advice;
 
     let links = [Connected, Refused, Unanswered, Unresolved, WrongKey, OtherNode, OtherProtocol];
@@ -524,7 +523,7 @@ fn causes_that_need_different_actions_have_different_remedies() {
         }))
     });
 
-    let services = [Missing, OlderRelease, FailedStop, CannotRun].map(|problem| {
+    let services = [Missing, FailedStop, CannotRun].map(|problem| {
         first_advice(Scene::changed(|scene| {
             scene.web_on(CHARLIE).problem = Some(problem);
             scene.web_on(CHARLIE).obstacle = Some("why".into());

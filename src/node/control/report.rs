@@ -368,21 +368,11 @@ fn peer(peer: &PeerStatus, connections: &BTreeMap<NodeId, ConnectionStatus>) -> 
 
 /// Returns what the peer has reported about itself on this connection.
 fn peer_greeting(connection: &ConnectionStatus) -> SaidReport {
-    let PeerInfo { release, protocol, call, passed_over, unknown, http, shares_findings, .. } =
+    let PeerInfo { release, protocol, call, passed_over, unknown, http, .. } =
         connection.peer_info.clone();
     let address = connection.says.clone();
     let is_calling = connection.is_calling;
-    SaidReport {
-        release,
-        protocol,
-        address,
-        http,
-        call,
-        is_calling,
-        shares_findings,
-        passed_over,
-        unknown,
-    }
+    SaidReport { release, protocol, address, http, call, is_calling, passed_over, unknown }
 }
 
 /// Returns how much longer this node may act as master. The deadline is measured on both the

@@ -123,8 +123,6 @@ impl Control {
         for (node, answer) in self.peers.ask_each(&voters, PeerJobRequest::Time, ANSWER_WITHIN) {
             match answer {
                 Ok(PeerAnswer::Time(time)) => others.push((node, time)),
-                // A voter with release 0.12 or older does not know this request, and replies with
-                // an error.
                 Ok(other) => log::debug!("no time of {node}: {}", other.into_failure()),
                 Err(why) => log::debug!("no time of {node}: {why}"),
             }

@@ -169,15 +169,12 @@ fn no_link_message(voter: &PeerStatus, newcomer: &Member) -> String {
 
 /// Returns the message for a link on which `from` cannot connect to `to`, although the other
 /// direction works.
-///
-/// The message suggests an upgrade. With current releases, `to` would open a connection for `from`
-/// to use (a callback), so one of the nodes may run an old release.
 fn one_way_message(from: &NodeId, to: &NodeId, address: &str, why: &str) -> String {
     // Strip the address from `why`, because the message below already contains it.
     let why = why.split(" (").next().unwrap_or(why);
     format!(
-        "{from} cannot connect to {to} at {address}: {why}; upgrade both, open that port on {to}, \
-         or correct its address: quorate node set {to} address=HOST:PORT"
+        "{from} cannot connect to {to} at {address}: {why}; open that port on {to}, or \
+         correct its address: quorate node set {to} address=HOST:PORT"
     )
 }
 

@@ -44,7 +44,7 @@ const AWAY_NAMED_MAX: usize = 8;
 /// The backoff for reconnecting to voters that have not accepted this node's new key yet.
 ///
 /// Each attempt interrupts the existing connection, so the delay grows to a minute. The attempts
-/// can go on indefinitely: a voter with an old release never accepts a `next_key`.
+/// can go on indefinitely: a voter may keep rejecting the `next_key`.
 const OFFERS: Backoff = Backoff::from_millis(100, 60_000);
 
 /// Manages the rotation of this node's key.

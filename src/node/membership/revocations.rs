@@ -65,21 +65,16 @@ impl Revocations {
             return Duration::MAX;
         }
 
-        // Commit the list of revoked credentials only if no voter runs an old release, which would
-        // drop the list. Until then, nodes detect revocations from their archived revisions of
-        // cluster.yaml.
-        if driver.voters_keep_records() {
-            let outcome = driver.update_record(RECORD, |ids: Option<Vec<String>>| {
-                // Append the new ids without duplicates, and keep only the newest `REVOKED_MAX`.
-                let mut ids = ids.unwrap_or_default();
-                ids.retain(|id| !self.unrecorded.contains(id));
-                ids.extend(self.unrecorded.iter().cloned());
-                Some(ids.split_off(ids.len().saturating_sub(REVOKED_MAX)))
-            });
-            match outcome {
-                Ok(()) => self.unrecorded.clear(),
-                Err(why) => log::debug!("revoked keys are recorded later: {why}"),
-            }
+        let outcome = driver.update_record(RECORD, |ids: Option<Vec<String>>| {
+            // Append the new ids without duplicates, and keep only the newest `REVOKED_MAX`.
+            let mut ids = ids.unwrap_or_default();
+            ids.retain(|id| !self.unrecorded.contains(id));
+            ids.extend(self.unrecorded.iter().cloned());
+            Some(ids.split_off(ids.len().saturating_sub(REVOKED_MAX)))
+        });
+        match outcome {
+            Ok(()) => self.unrecorded.clear(),
+            Err(why) => log::debug!("revoked keys are recorded later: {why}"),
         }
         RETRY_AFTER
     }

@@ -40,7 +40,6 @@ use quorate_system::thread::spawn;
 use quorate_wire::cluster_query::{
     ClusterAnswer, ClusterQuery, Successor, disk_named, named, tag_of,
 };
-use quorate_wire::hello::FeatureLevel;
 use quorate_wire::proof::SessionNumber;
 use rustls::ClientConfig;
 
@@ -48,10 +47,9 @@ pub(crate) use self::after_failure::{
     offer_to_recovery, query_after_refusal, query_after_wrong_key,
 };
 pub(crate) use self::server::receive;
-use crate::input_sink::ClusterState;
 use crate::network::callback;
 use crate::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer, Sources};
-use crate::network::session::{Reply, Session, SessionError};
+use crate::network::session::{Session, SessionError};
 use crate::network::state::NetworkState;
 use crate::network::tls::{self, Keys, PinnedKeys};
 
@@ -70,12 +68,6 @@ pub(crate) enum Found {
     /// The connection was accepted, but the handshake or the query failed. The text gives the
     /// reason.
     Unclear(String),
-    /// The member has proved its key, but runs an old release that does not support cluster
-    /// queries.
-    Older {
-        /// Whether the member accepts this node's key.
-        takes_our_key: bool,
-    },
     /// The member has proved its key and answered the query.
     Answers(ClusterAnswer),
 }
@@ -150,8 +142,7 @@ pub(crate) struct OwnCluster {
 }
 
 impl OwnCluster {
-    /// Describes this node's cluster from cluster.yaml alone, for use before any peer has
-    /// connected.
+    /// Describes this node's cluster from its cluster.yaml.
     ///
     /// If a forced recovery has created the cluster, the description says whether that recovery is
     /// *complete*. A recovery is complete when the new cluster has had a master, and the `forced`
@@ -169,20 +160,6 @@ impl OwnCluster {
         }
     }
 
-    /// Like `of`, but for a running daemon, which also knows the voters' releases.
-    ///
-    /// After a forced recovery, the old and the new cluster negotiate which of them continues. If a
-    /// voter's release is too old to take part in that, the result describes the recovery as
-    /// incomplete.
-    pub(crate) fn running(shared: &NetworkState, state: &ClusterState) -> Self {
-        let own = Self::of(&state.accepted, &state.committed);
-        let has_old_release = has_older_voter(shared, state);
-        Self {
-            completion: if has_old_release { Completion::Incomplete } else { own.completion },
-            ..own
-        }
-    }
-
     pub(crate) fn tag(&self) -> Tag {
         tag_of(self.cluster)
     }
@@ -196,22 +173,10 @@ impl OwnCluster {
             began: self.recovery.began,
             newest: self.recovery.newest,
             has_ended,
-            tag: Some(self.tag()),
+            tag: self.tag(),
             is_complete: self.completion == Completion::Complete,
         }
     }
-}
-
-/// Returns whether a voter runs a release that is too old to negotiate which cluster continues
-/// after a forced recovery.
-///
-/// Voters that have not connected to this daemon are ignored, because they may be lost for good.
-/// Should such a voter return with an old release, the new cluster has to shut down. That is
-/// acceptable, because the old cluster is then told to resume its elections (R103).
-fn has_older_voter(shared: &NetworkState, state: &ClusterState) -> bool {
-    let voters = state.accepted.config.members.voters();
-    let mut levels = voters.filter_map(|voter| shared.peer_directory.of(&voter.id).level);
-    levels.any(|level| level < FeatureLevel::RECORDS)
 }
 
 impl Question {
@@ -313,11 +278,7 @@ impl Question {
         session.send_close_notify();
 
         match answered {
-            Ok(Reply::Answer(answer)) => Found::Answers(answer),
-            // An old release does not know cluster queries. It either sends its hello instead of an
-            // answer, or rejects our key.
-            Ok(Reply::Hello) => Found::Older { takes_our_key: true },
-            Err(error) if error.is_refusal_of_our_key() => Found::Older { takes_our_key: false },
+            Ok(answer) => Found::Answers(answer),
             // The member has authenticated with its key, so it is alive. The result is therefore
             // `Unclear` rather than `Silent`, which would mean that no node responds.
             Err(error) => Found::Unclear(format!("it proved its key, and then: {error}")),
@@ -330,7 +291,7 @@ impl Question {
         member: &Member,
         session: &mut Session,
         deadline: Deadline,
-    ) -> Result<Reply, SessionError> {
+    ) -> Result<ClusterAnswer, SessionError> {
         let Self { cluster, node, storage, document, successor, lineage, ended, yielded_to } = self;
         let number = session.number()?;
 
@@ -347,19 +308,19 @@ impl Question {
             ended: *ended,
             yielded_to: *yielded_to,
         };
-        let reply = session.ask_for_cluster(&query, deadline)?;
+        let answer = session.send_query(&query, deadline)?;
 
         // The answer `Recovered` means that the answering node's cluster was created by a forced
         // recovery of the cluster that we asked about. It is no rival if it is our own cluster, or
         // one from which ours was recovered. In these cases, replace the answer by `Other` (R105).
-        let is_own_lineage = match &reply {
-            Reply::Answer(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
+        let is_own_lineage = match &answer {
+            ClusterAnswer::Recovered { successor: theirs, .. } => {
                 query.successor.is_some_and(|own| own.cluster == theirs.cluster)
                     || lineage.iter().any(|id| named(*id, &number) == theirs.cluster)
             }
-            Reply::Answer(_) | Reply::Hello => false,
+            ClusterAnswer::Same(_) | ClusterAnswer::Other => false,
         };
-        Ok(if is_own_lineage { Reply::Answer(ClusterAnswer::Other) } else { reply })
+        Ok(if is_own_lineage { ClusterAnswer::Other } else { answer })
     }
 
     /// Sends the query to all `members` in parallel, and waits up to `timeout` for their answers.

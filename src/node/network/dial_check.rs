@@ -98,7 +98,7 @@ fn check(shared: &NetworkState, links: &[Arc<PeerLink>]) {
                 link.dial_next(address);
             }
             Found::Silent(why) | Found::Unclear(why) => link.note_dial_failure(why),
-            Found::OtherKey | Found::Older { .. } | Found::Answers(_) => {
+            Found::OtherKey | Found::Answers(_) => {
                 link.note_dial_failure(format!("another node answers ({address})"));
             }
         }

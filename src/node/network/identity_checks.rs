@@ -16,12 +16,11 @@
 //! sender. If the receiver's disk shows a lower number, the receiver knows that it was rolled back,
 //! and withdraws from the cluster.
 //!
-//! If the problem is on this node, the node withdraws from elections in one of three ways:
+//! If the problem is on this node, the node withdraws from elections in one of two ways:
 //!
 //! | function | cause | lasts |
 //! |---|---|---|
 //! | `suspend_voting` | our disk was rolled back; another cluster with our id takes precedence; our recovered cluster ends | as long as this disk is used |
-//! | `withdraw_until_restart` alone | a voter with an old release rejects our key, and our cluster has never had a master | until the daemon restarts |
 //! | `withdraw`, in `recoveries` | a forced recovery has replaced our cluster | until `Exclusions` lifts it |
 
 pub(crate) mod recoveries;
@@ -38,7 +37,7 @@ use quorate_protocol::effects::Input;
 use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::Exclusions;
 use quorate_protocol::membership::Member;
-use quorate_protocol::types::{NodeId, Term};
+use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 use quorate_system::thread::lock;
 use quorate_wire::cluster_query::{ClusterAnswer, ClusterQuery};
@@ -191,12 +190,6 @@ impl IdentityChecks {
             boot: self.boot.clone(),
             seen: self.disk_metadata.seen(peer),
             doubled: self.lock().duplicate_detector.is_doubled(peer),
-            // The remaining flags announce the optional features that this release supports.
-            hears_progress: true,
-            deltas: true,
-            patches: true,
-            callbacks: true,
-            findings: true,
             ..plain.clone()
         };
         hello.with_formers(formers.iter().map(|former| former.cluster))
@@ -396,18 +389,12 @@ impl IdentityChecks {
         let _exclusions = lock(&self.exclusions);
         // `suspend` returns false if this node is already suspended from voting.
         if self.disk_metadata.suspend(&message) {
-            self.withdraw_until_restart(message.clone());
+            self.delivery.deliver(Input::Withdraw { reason: message.clone() });
+            // Report a disk failure to the state machine. The disk has not really failed, but this
+            // input makes the state machine stop all further writes.
+            self.delivery.deliver(Input::PersistFailed { error: message.clone() });
             self.report(code, message);
         }
-    }
-
-    /// Withdraws this node from elections, and stops it from writing state records, until the
-    /// daemon is restarted.
-    fn withdraw_until_restart(&self, reason: String) {
-        self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
-        // Report a disk failure to the state machine. The disk has not really failed, but this
-        // input makes the state machine stop all further writes.
-        self.delivery.deliver(Input::PersistFailed { error: reason });
     }
 
     /// Fails if the disk of `peer` was rolled back. That is the case if the hello `theirs` reports
@@ -475,18 +462,7 @@ impl IdentityChecks {
             Found::Answers(answer @ ClusterAnswer::Recovered { .. }) => {
                 self.on_recovery(&listed.id, answer, Proved::MemberKey);
             }
-            // The voter rejects our key, and its release is too old to say which cluster it belongs
-            // to. Since our own cluster has never had a master (term 0), this node was probably
-            // initialized by mistake, instead of joining the voter's cluster. Withdraw from
-            // elections until the daemon restarts.
-            Found::Older { takes_our_key: false } if ours.position.term == Term(0) => {
-                self.withdraw_until_restart(refusal_by_older(&listed.id));
-            }
-            Found::Answers(_)
-            | Found::Older { .. }
-            | Found::OtherKey
-            | Found::Silent(_)
-            | Found::Unclear(_) => {}
+            Found::Answers(_) | Found::OtherKey | Found::Silent(_) | Found::Unclear(_) => {}
         }
     }
 
@@ -546,14 +522,5 @@ pub(crate) fn founded_beside(other: &dyn Display, ours: &Lineage, theirs: &Linea
         "this cluster continues on {other}, and does not list this node ({versions}): it was \
          initialized from another file, or removed while it was away. It will not vote or run for \
          election"
-    )
-}
-
-/// Returns the message that explains why this node withdraws from elections: `voter` rejects this
-/// node's key, and the voter's release is too old to give a reason.
-pub(crate) fn refusal_by_older(voter: &NodeId) -> String {
-    format!(
-        "{voter} is running and does not know this node's key: it was initialized from another \
-         file, or its cluster has changed since. {JOIN_INSTEAD}"
     )
 }

@@ -15,11 +15,9 @@ use std::time::Duration;
 use log::Level;
 use quorate_protocol::duplicate_detector::{HelloVerdict, PROBATION};
 use quorate_protocol::effects::Input;
-use quorate_protocol::message::{Heartbeat, HeartbeatAck, Message};
 use quorate_system::connect::in_words;
 use quorate_system::poll::{Deadline, Interest, wait, wait_for_any, wait_for_waker};
 use quorate_system::thread::{lock, spawn};
-use quorate_wire::hello::FeatureLevel;
 use rustix::io::Errno;
 use rustls::pki_types::CertificateDer;
 
@@ -483,19 +481,6 @@ fn accept_session(
     Ok((session, Arc::new(caller)))
 }
 
-/// Marks the sender of `message` as unhealthy and not electable. A sender that already reports
-/// itself as not electable is left unchanged.
-fn count_as_unhealthy(message: &mut Message) {
-    if let Message::Beat(presence)
-    | Message::Heartbeat(Heartbeat { presence, .. })
-    | Message::HeartbeatAck(HeartbeatAck { presence, .. }) = message
-        && presence.is_electable
-    {
-        presence.is_healthy = false;
-        presence.is_electable = false;
-    }
-}
-
 /// Handles one frame from a peer. Election messages are delivered to the node's state machine.
 pub(crate) fn deliver_message(
     shared: &NetworkState,
@@ -513,15 +498,7 @@ pub(crate) fn deliver_message(
 
     match received {
         Received::Message(message) => {
-            let mut message = *message;
-            // A peer with an older release cannot run services, so it must not count as a healthy
-            // candidate while services are required.
-            if caller.hello.level < FeatureLevel::SERVICES
-                && shared.requires_services.load(Ordering::Relaxed)
-            {
-                count_as_unhealthy(&mut message);
-            }
-            shared.delivery.deliver(Input::Received { from: peer.clone(), message });
+            shared.delivery.deliver(Input::Received { from: peer.clone(), message: *message });
         }
         // The message contains a large cluster.yaml, which is parsed on another thread.
         Received::Unparsed(payload) => session.parse_in_background(payload, peer, shared),

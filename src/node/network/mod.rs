@@ -69,7 +69,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -304,12 +303,6 @@ impl Network {
     /// of a connection to a peer.
     pub(crate) fn set_floating_addresses(&self, addresses: Vec<IpAddr>) {
         self.shared.set_floating(addresses);
-    }
-
-    /// Sets whether the master has to run services. If so, a peer whose release does not support
-    /// services counts as unhealthy.
-    pub(crate) fn require_services(&self, is_required: bool) {
-        self.shared.requires_services.store(is_required, Ordering::Relaxed);
     }
 
     /// Connects to a node that is waiting at `address` to join the cluster, and serves its join

@@ -53,9 +53,6 @@ pub fn connect(file: &KeyFile, host: &str) -> Result<UnixStream, RemoteError> {
         .map_err(|why| RemoteError::Denied(format!("the private key is damaged: {why}")))?;
 
     let mut session = dial(&address, &config)?;
-    if !session.is_for_operator() {
-        return Err(unreachable("its release does not support --host: upgrade it"));
-    }
     // The node's first frame says whether it admits this operator.
     match session.receive_greeting(Deadline::after(HANDSHAKE_LIMIT)).map_err(unreachable)? {
         Greeting::Admitted => {}

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use quorate_protocol::types::NodeId;
 use quorate_system::thread::lock;
-use quorate_wire::hello::{FeatureLevel, Hello, SPOKEN};
+use quorate_wire::hello::{Hello, SPOKEN};
 
 /// The information that this node has about one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -18,12 +18,8 @@ pub struct PeerInfo {
     pub release: Option<String>,
     /// The protocol version that is used with the peer, or `None` before its first hello.
     pub protocol: Option<u32>,
-    /// The feature level of the peer's release, or `None` before its first hello.
-    pub level: Option<FeatureLevel>,
     /// Whether the peer runs the small build of quorate, as opposed to the full build.
     pub is_small: bool,
-    /// Whether the peer sends reports about the problems that it finds in itself.
-    pub shares_findings: bool,
     /// The address that the peer advertises as its own.
     pub address: Option<String>,
     /// The address at which the peer serves HTTP.
@@ -52,9 +48,7 @@ impl PeerDirectory {
         let mut all = self.lock();
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.release = hello.release.clone();
-        peer_info.level = Some(hello.level);
         peer_info.is_small = hello.small;
-        peer_info.shares_findings = hello.findings;
         peer_info.http = hello.http.clone();
         peer_info.protocol = SPOKEN.common(hello.versions());
 

@@ -6,15 +6,13 @@
 //! only from a process whose election session has passed the identity checks. And it is opened in
 //! the same way: by dialing the same address, or by asking the peer to connect (a *callback*).
 
-use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
-use quorate_system::thread::lock;
 use quorate_wire::peer_link::PROTOCOL;
 use rustls::pki_types::CertificateDer;
 
@@ -32,8 +30,6 @@ const SESSIONS_MAX: usize = 256;
 const IDLE_MAX: Duration = Duration::from_secs(15);
 /// A session is closed if sent data stays unacknowledged for this long.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
-/// The error message for a peer whose release does not support request sessions.
-const OLD_RELEASE: &str = "its release does not support monitoring: upgrade it";
 
 /// Handles one frame from a peer. If the handler returns a reply, the reply is sent and the session
 /// is closed.
@@ -45,10 +41,6 @@ pub(crate) struct PeerLinks {
     handler: OnceLock<LinkHandler>,
     /// The number of open incoming sessions.
     sessions: AtomicUsize,
-    /// The peers whose release cannot serve requests, each with the id of its current daemon
-    /// process. Such a peer would log a warning for every attempt to send it a request. So this
-    /// node tries again only after the id has changed, which means that the peer has restarted.
-    unsupported: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Network {
@@ -62,13 +54,9 @@ impl Network {
     pub(crate) fn open_peer_link(&self, peer: &NodeId) -> Result<Session, String> {
         let shared = &self.shared;
         let link = shared.link_to(peer).ok_or("it is not connected")?;
-        let (Some((_, mut config)), Some(instance)) =
-            (link.current_dial_config(), shared.instance_of(peer))
-        else {
+        let (_, mut config) = link.current_dial_config().ok_or("it is not connected")?;
+        if !shared.has_session(peer) {
             return Err("it is not connected".into());
-        };
-        if lock(&shared.peer_links.unsupported).get(peer) == Some(&instance) {
-            return Err(OLD_RELEASE.into());
         }
 
         // Present the same key as the election session does, but ask for the request protocol.
@@ -78,10 +66,6 @@ impl Network {
         let to_message = |error: SessionError| error.to_string();
         let mut session = Session::calling(socket, config).map_err(to_message)?;
         session.handshake(Deadline::after(HANDSHAKE_LIMIT)).map_err(to_message)?;
-        if !session.is_peer_link() {
-            lock(&shared.peer_links.unsupported).insert(peer.clone(), instance);
-            return Err(OLD_RELEASE.into());
-        }
 
         // Send `instance`, the number that identifies this daemon process, as the first frame. The
         // peer answers requests only from the process that also sends it heartbeats and votes.

@@ -106,7 +106,7 @@ fn poll(
         return Ok(NextRound::Soon);
     }
 
-    let own = OwnCluster::running(shared, &state);
+    let own = OwnCluster::of(&state.accepted, &state.committed);
     let keys = shared.keyring.present_keys();
     let origin = Origin::of(shared);
     let mut formers = checks.formers();
@@ -149,7 +149,7 @@ fn poll(
     // shuts down if its rival has one. Suppose that both have just elected a master. With stale
     // state, each would think that it has none, and both would shut down.
     let own = match shared.delivery.cluster_state() {
-        Some(fresh_state) => OwnCluster::running(shared, &fresh_state),
+        Some(fresh) => OwnCluster::of(&fresh.accepted, &fresh.committed),
         None => own,
     };
     match ends_for(&found, &own, wait, Deadline::now().since(started)) {
@@ -182,19 +182,7 @@ pub(crate) fn ask_former_voters(
         ..Question::of(identity, document)
     };
 
-    let mut found = ask_each(keys, for_former_voters(&question, formers), origin, timeout)?;
-
-    // An old voter that belongs to a recovered cluster answers `Recovered`. If it runs an older
-    // release, the answer does not name that cluster (`successor` is `None`), and looks like
-    // evidence of a rival cluster. Drop such an answer if the voter is a member of our own cluster.
-    found.retain(|(voter, answer)| {
-        let lacks_details =
-            matches!(answer, Found::Answers(ClusterAnswer::Recovered { successor: None, .. }));
-        let entry = document.config.members.find(&voter.id);
-        let is_our_member = entry.is_some_and(|entry| entry.pins().any(|pin| pin == voter.pin));
-        !(lacks_details && is_our_member)
-    });
-    Ok(found)
+    ask_each(keys, for_former_voters(&question, formers), origin, timeout)
 }
 
 /// Announces that this cluster, which a forced recovery has created, has shut down for good. The

@@ -68,7 +68,7 @@ impl Roll {
         let deadline = Deadline::after(HANDSHAKE_LIMIT);
         let mut session = Session::calling(Arc::new(socket), Arc::clone(config))?;
         let key = pin_of(&session.handshake(deadline)?).map_err(SessionError::Tls)?;
-        // Releases up to 1.0 know no roll call, and accept connections only if they have a state.
+        // A node without a state accepts only roll calls, so a node that declines one is a member.
         if !session.is_for_roll_call() {
             return Ok(RollOutcome::UnprovedMember);
         }

@@ -155,8 +155,7 @@ impl Writer {
     fn begin(&mut self, message: &Message, shared: &NetworkState) -> Result<(), SessionError> {
         self.session.queue_preamble(shared)?;
 
-        let delta = if self.session.takes_deltas() { self.base.encode(message) } else { None };
-        let frame = match delta {
+        let frame = match self.base.encode(message) {
             Some(delta) => frame_of(Class::Delta, &delta),
             None => outgoing_frame(message),
         };
@@ -218,7 +217,7 @@ impl Writer {
             let has_parts = self.session.has_parts();
             let message = if has_parts { link.outbox.take_small() } else { link.outbox.take() };
             if let Some(message) = message {
-                if self.session.should_send_as_patch(&message) {
+                if codec::carries_document(&message) {
                     let recent = &shared.recent_documents;
                     let base = self.session.choose_base(&message, &link.announced, recent);
                     return Ok(Next::Encode(Box::new((message, base))));

@@ -46,7 +46,6 @@ use rustls::server::{Accepted, AcceptedAlert, Acceptor};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
 pub(crate) use self::member::Received;
-pub(crate) use self::requests::Reply;
 use crate::network::document_parser::DocumentParser;
 use crate::network::tls;
 use crate::network::tls::Listening;
@@ -128,9 +127,7 @@ impl From<FrameError> for SessionError {
 /// A TLS session. Dropping it closes the socket, unless another reference to the socket exists.
 ///
 /// Only `socket`, `tls` and `frames` matter to every protocol. The other fields belong to sessions
-/// between members. `read_hello` enables the optional features that the other side supports, by
-/// setting `is_newer`, `sent_progress`, `takes_deltas`, `takes_findings` and `patches`. Until then,
-/// all these features are off.
+/// between members.
 pub struct Session {
     socket: Arc<TcpStream>,
     tls: Connection,
@@ -139,27 +136,21 @@ pub struct Session {
     /// Whether the other side supports a newer protocol version than this release. If so, unknown
     /// messages are ignored rather than treated as errors.
     is_newer: bool,
-    /// The write count that this node last sent to the other side, or `None` if the other side does
-    /// not support progress frames.
+    /// The write count that this node last sent to the other side.
     ///
     /// The *write count* is the number of times that a node has written its state to disk. Peers
     /// remember it, so that they can detect a disk that was rolled back.
-    sent_progress: Option<u64>,
+    sent_progress: u64,
     /// How many times the other side has written its state to disk. The other side sends this count
     /// just ahead of a message. `buffered_message` stores it, and `take_progress` removes it when
     /// that message is handled. It is `None` at all other times.
     progress: Option<u64>,
     /// The last periodic message that was received. `Delta` frames are decoded relative to it.
     delta_base: DeltaBase,
-    /// Whether the other side accepts `Delta` frames.
-    takes_deltas: bool,
-    /// Whether the other side accepts `Findings` frames, in which a node reports its own problems.
-    takes_findings: bool,
     /// The `Findings` frame that was sent last.
     sent_findings: Option<OutgoingFrame>,
-    /// The state for transferring the cluster configuration as patches, or `None` if the other side
-    /// does not support patches.
-    patches: Option<patches::Patches>,
+    /// The state for transferring the cluster configuration as patches.
+    patches: patches::Patches,
     /// Parses large cluster configurations in the background.
     parser: DocumentParser,
 }
@@ -196,14 +187,12 @@ impl Session {
             tls,
             frames,
             is_newer: false,
-            sent_progress: None,
+            sent_progress: 0,
             progress: None,
             delta_base: DeltaBase::default(),
             parser: DocumentParser::default(),
-            takes_deltas: false,
-            takes_findings: false,
             sent_findings: None,
-            patches: None,
+            patches: patches::Patches::default(),
         }
     }
 

@@ -106,9 +106,6 @@ pub(crate) struct NetworkState {
     /// The floating IP addresses of the services, which must not be the source of outgoing
     /// connections.
     floating: Mutex<Vec<IpAddr>>,
-    /// Whether the master has to run services. If so, a peer whose release does not support
-    /// services counts as unhealthy.
-    pub(super) requires_services: AtomicBool,
     /// This node's address in cluster.yaml.
     own_address: Mutex<Option<Label>>,
     /// The callbacks that are in progress.
@@ -190,7 +187,6 @@ impl NetworkState {
             recent_documents: RecentDocuments::default(),
             listening: Mutex::default(),
             floating: Mutex::default(),
-            requires_services: AtomicBool::new(false),
             own_address: Mutex::default(),
             callbacks: Callbacks::default(),
             dial_check: DialCheck::default(),

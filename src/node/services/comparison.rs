@@ -35,7 +35,7 @@ use quorate_wire::services::{
 };
 
 use super::order::merged;
-use super::{Services, changes, older_nodes};
+use super::{Services, changes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::workload::usual_programs;
 
@@ -57,7 +57,6 @@ const NOT_MASTER: u64 = 0;
 pub(super) fn run(services: &Services) {
     let mut cache = CachedRecord::<ServiceRecord>::default();
     let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
-    let mut next_takeover_request = Deadline::now();
     let mut last_position_service = PositionService::default();
     let mut known = cache.read(&services.driver.committed(), SERVICE_RECORD).clone();
 
@@ -100,19 +99,6 @@ pub(super) fn run(services: &Services) {
         services.apply_confirmation();
         services.update_objections();
 
-        // Some peers may run a release that is too old to run services. If there are services to
-        // run, make the network code treat those peers as unhealthy. If such a peer is master, and
-        // this node has a service to run, also ask that master to hand over.
-        let has_own_work = comparison.has_own_service_to_run();
-        if let Some(network) = services.driver.network() {
-            network.require_services(has_own_work || comparison.has_required_service_to_run());
-        }
-        let takeover_check_at = if has_own_work {
-            older_nodes::take_over(&services.driver, &mut next_takeover_request)
-        } else {
-            None
-        };
-
         // Pass the status of the services to the extensions, such as monitoring.
         let has_services = !expected.nodes.is_empty() || !own.services.is_empty();
         let view = services.driver.view();
@@ -129,8 +115,7 @@ pub(super) fn run(services: &Services) {
         // Sleep until the earliest of these deadlines, and then run another round. Each is `None`
         // if its task has nothing to wait for.
         let grace_ends_at = services.lock().runner_grace_until.filter(|it| !it.has_passed());
-        let deadlines =
-            [reporter.due, runner_check_at, takeover_check_at, missing_fails_at, grace_ends_at];
+        let deadlines = [reporter.due, runner_check_at, missing_fails_at, grace_ends_at];
         sleep(services, &deadlines);
     }
 }
@@ -177,16 +162,6 @@ impl Comparison<'_> {
         let own = self.own.services.iter();
         let outdated = own.filter(|(name, it)| self.expected.is_outdated(name, it));
         outdated.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Returns whether this node has the definition of a service that should run.
-    fn has_own_service_to_run(&self) -> bool {
-        self.own.services.iter().any(|(name, it)| it.digest.is_some() && self.should_run(name))
-    }
-
-    /// Returns whether the cluster requires a service that should run.
-    fn has_required_service_to_run(&self) -> bool {
-        self.expected.required.iter().any(|name| self.should_run(name))
     }
 
     /// Returns whether this node's report would change the definitions that all nodes should have.
@@ -302,11 +277,6 @@ pub(super) fn record(
     node: &str,
     mut theirs: NodeServices,
 ) -> Result<(), RecordUpdateError> {
-    // Refuse the update if any voter's release is too old to store the replicated service record.
-    if !driver.voters_keep_records() {
-        return Err(RecordUpdateError::Unknown);
-    }
-
     // A nonzero `term` marks a report as the master's. This node is the master, so no other node's
     // report may carry that mark.
     if node != driver.name().as_str() {

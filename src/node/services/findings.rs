@@ -6,11 +6,10 @@
 
 use std::time::Duration;
 
-use quorate_assessment::older;
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_wire::codes::Code;
-use quorate_wire::findings::{Finding, Weight};
+use quorate_wire::findings::{Finding, Weight, first_clause};
 use quorate_wire::service_failure::ServiceFailure;
 use quorate_wire::services::{Endurance, LocalService, RunnerPhase, ServiceState, is_command_line};
 
@@ -111,7 +110,7 @@ fn runner_finding(
         if child::is_left_to_init() { "the log of quorate-services" } else { "the daemon's log" };
     let advice = format!("read {log} on {node}");
     let message = format!("on {node}, {why}");
-    let title = older::first_clause(&message);
+    let title = first_clause(&message);
     let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
 
     match &state.last_report {

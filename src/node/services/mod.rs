@@ -22,7 +22,6 @@ mod missing;
 pub(crate) mod missing_address;
 mod sharing;
 mod signalling;
-mod older_nodes;
 pub mod report;
 pub(crate) mod child;
 mod marker;
@@ -417,7 +416,7 @@ impl Services {
         let mut record = self.record_with(&own, &view.committed);
         record.nodes.insert(self.driver.name().to_string(), own);
         let stopped = &ClusterDocument::of(&view.committed).stopped_services;
-        report::services(&record, view, stopped, &older_nodes::find(&view.connections))
+        report::services(&record, view, stopped)
     }
 
     /// Queues `order` for the service runner.

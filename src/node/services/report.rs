@@ -35,12 +35,11 @@ use quorate_settings::names;
 use quorate_system::clock;
 use quorate_wire::service_failure::ServiceFailure;
 use quorate_wire::services::ServiceProblem::{
-    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
-    Unreachable,
+    CannotRun, FailedStop, Missing, Mistake, NeverLeads, Outdated, Removed, Unreachable,
 };
 use quorate_wire::services::{
-    AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport,
-    ServiceProblem, ServiceRecord, ServiceReport, ServiceState, differs, is_command_line,
+    AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, ServiceNodeReport, ServiceProblem,
+    ServiceRecord, ServiceReport, ServiceState, differs, is_command_line,
 };
 
 use super::NO_RUNNER;
@@ -65,16 +64,15 @@ const UNFENCED: &str = "when the lease is lost, its `stop` can only be tried, an
     fence hook nor a watchdog is configured";
 
 /// Returns the status of every service in `record`. `stopped` are the services that cluster.yaml
-/// lists as stopped. `older` are the members whose release cannot run services.
+/// lists as stopped.
 pub fn services(
     record: &ServiceRecord,
     View { status, ranking, committed, .. }: &View,
     stopped: &BTreeSet<String>,
-    older: &BTreeSet<NodeId>,
 ) -> Vec<ServiceReport> {
     let names: BTreeSet<&String> =
         record.nodes.values().flat_map(|node| node.services.keys()).collect();
-    let view = RecordView { record, status, ranking, config: &committed.config, older };
+    let view = RecordView { record, status, ranking, config: &committed.config };
     names.into_iter().map(|name| view.service(name, stopped)).collect()
 }
 
@@ -84,8 +82,6 @@ struct RecordView<'a> {
     status: &'a Status,
     ranking: &'a [RankedMember],
     config: &'a ClusterConfig,
-    /// The members whose release cannot run services.
-    older: &'a BTreeSet<NodeId>,
 }
 
 /// The master, and what it has reported about one service.
@@ -248,11 +244,7 @@ impl RecordView<'_> {
             return (ServiceState::Idle, Some(reason.to_owned()));
         };
         let Some(service) = service else {
-            let reason = if self.older.contains(master) {
-                format!("the master is {master}, and {OLDER_RELEASE}")
-            } else {
-                format!("the master, {master}, lacks it")
-            };
+            let reason = format!("the master, {master}, lacks it");
             return (ServiceState::Idle, Some(reason));
         };
 
@@ -360,9 +352,6 @@ impl RecordView<'_> {
             return Some((Unreachable, "it is not reachable".to_owned()));
         }
         let Some(service) = service else {
-            if self.older.contains(&member.id) {
-                return Some((OlderRelease, OLDER_RELEASE.to_owned()));
-            }
             let entries = self.record.nodes.values().filter_map(|node| node.services.get(name));
             let mut digests = entries.map(|entry| entry.digest.as_ref());
             if digests.any(is_command_line) {
@@ -420,11 +409,6 @@ impl RecordView<'_> {
     /// Looks up the service `name` on `node` in the replicated record. Returns the node's whole
     /// entry and the entry of that service, or `None` if the node does not have the service.
     fn on(&self, node: &str, name: &str) -> Option<(&NodeServices, &LocalService)> {
-        // Ignore the stale entry of a node that was downgraded to a release without services.
-        if self.older.iter().any(|it| it.as_str() == node) {
-            return None;
-        }
-
         let node = self.record.nodes.get(node)?;
         Some((node, node.services.get(name)?))
     }

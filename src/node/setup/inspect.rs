@@ -14,10 +14,8 @@ use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::{ClusterDocument, parse_config};
-use quorate_settings::node_file::read_settings;
 use quorate_settings::paths::{Paths, STATE_FILE};
 use quorate_settings::resolve::resolved;
-use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
 use serde::{Serialize, Serializer};
 
@@ -180,21 +178,6 @@ fn has_expected_type(purpose: Purpose, found: &Metadata) -> bool {
 /// Returns the free space of the file system that contains `directory`.
 pub fn space(directory: &Path) -> io::Result<Space> {
     Ok(rustix::fs::statvfs(directory)?.into())
-}
-
-/// Returns the name of the node that the node.yaml at `config` configures.
-pub fn node_name(config: &Path) -> Result<String, Failure> {
-    Ok(read_settings(config)?.id.to_string())
-}
-
-/// Returns the storage id of the state in `directory`.
-pub fn storage_id(directory: &Path) -> Result<String, Failure> {
-    // A directory without a state is not opened, because opening it would make it private.
-    if fs::exists(directory.join(STATE_FILE)).is_ok_and(|exists| !exists) {
-        return Err(Failure::new(Exit::NoInput, format!("{} has no state", directory.display())));
-    }
-    let state = StateFile::read(&StateDir::open_read_only(directory)?, parse_config)?;
-    Ok(state.identity.storage.to_string())
 }
 
 /// Runs the checks that the daemon would make at startup. Use this only if no daemon is running.

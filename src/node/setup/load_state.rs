@@ -30,7 +30,7 @@ use quorate_protocol::founding::Lineage;
 use quorate_protocol::meeting::{Claim, DecisionWait, Leadership, Standing, Tag, Verdict};
 use quorate_protocol::membership::Member;
 use quorate_protocol::recovery::Recovery;
-use quorate_protocol::types::{Pin, StorageId, Term};
+use quorate_protocol::types::{Pin, StorageId};
 use quorate_settings::cluster::parse_config;
 use quorate_settings::node::NodeSettings;
 use quorate_system::clock;
@@ -40,8 +40,8 @@ use quorate_wire::state_metadata::{Binding, Former, StateMetadata};
 
 use crate::network::callback::CALLS_WITHIN;
 use crate::network::cluster_query::{Found, Origin, OwnCluster, Question};
+use crate::network::identity_checks::founded_beside;
 use crate::network::identity_checks::recoveries::{ends_for, is_end_of_cluster, is_rival, verdict};
-use crate::network::identity_checks::{founded_beside, refusal_by_older};
 use crate::network::recovery_watch::{announce_end, ask_former_voters};
 use crate::network::tls::Keys;
 use crate::setup::recovery::old_states;
@@ -284,9 +284,9 @@ fn check_voter(
         // The voter reports that a forced recovery has replaced this cluster with a new one
         // (`successor`). As far as the voter knows, the new cluster still exists.
         Found::Answers(ClusterAnswer::Recovered { generation, successor, .. })
-            if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) =>
+            if !successor.has_ended =>
         {
-            remember_recovery(store, successor.as_ref().and_then(|theirs| theirs.tag))?;
+            remember_recovery(store, successor.tag)?;
             let message = format!(
                 "this cluster was recovered by force without this node, and continues on {0} as \
                  generation {generation}. To join it, {RENEW}. To keep this side instead, stop {0} \
@@ -295,18 +295,7 @@ fn check_voter(
             );
             Err(Failure::new(Exit::Config, message))
         }
-        // The voter runs an old release that cannot answer this query, and it rejects this node's
-        // key. The two nodes may therefore have been initialized from different cluster.yaml files.
-        // Refuse to start, unless this node has since received a cluster.yaml from a master (its
-        // term is above 0).
-        Found::Older { takes_our_key: false } if ours.position.term == Term(0) => {
-            Err(Failure::new(Exit::Config, refusal_by_older(&voter.id)))
-        }
-        Found::Answers(_)
-        | Found::Older { .. }
-        | Found::OtherKey
-        | Found::Silent(_)
-        | Found::Unclear(_) => Ok(()),
+        Found::Answers(_) | Found::OtherKey | Found::Silent(_) | Found::Unclear(_) => Ok(()),
     }
 }
 
@@ -316,7 +305,7 @@ fn check_voter(
 /// An operator can lift the ban by deliberately starting the daemon again, which then queries the
 /// voters anew (R160). A start counts as deliberate only after a clean shutdown, so this function
 /// also records the coming exit as clean.
-fn remember_recovery(store: &mut StateFile, tag: Option<Tag>) -> Result<(), Failure> {
+fn remember_recovery(store: &mut StateFile, tag: Tag) -> Result<(), Failure> {
     // Ban this node from the elections of its old cluster. Such a ban normally begins when a member
     // of the new cluster contacts this node. Simulate that contact with `exclusions.meet`.
     let ours = Standing { leadership: Leadership::NeverLed, uptime: Duration::ZERO };

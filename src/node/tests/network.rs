@@ -33,7 +33,9 @@ use quorate_protocol::effects::Input;
 use quorate_protocol::meeting::{Leadership, Standing};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::message::{Envelope, Fetch, Message, Offer};
-use quorate_protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
+use quorate_protocol::types::{ClusterId, NodeId, Position, Rng, StorageId, Term};
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::input_sink::{ClusterState, InputSink};
 use quorate_system::poll::Deadline;
 use quorate_wire::codec::encode;
 use quorate_wire::frame::{Class, header};
@@ -297,6 +299,12 @@ fn fetch(version: u64) -> Message {
 /// Returns a message with a document of `size` bytes.
 fn offer(size: usize) -> Message {
     Message::Offer(Offer { document: document(&"#".repeat(size)) })
+}
+
+/// Returns a document of 250 kB that compresses to half its size. Each `seed` gives another text.
+fn random_document(seed: u64) -> Document {
+    let mut rng = Rng::new(seed);
+    document(&(0..14_000).map(|_| format!("#{:016x}\n", rng.bits())).collect::<Vec<_>>().concat())
 }
 
 #[test]

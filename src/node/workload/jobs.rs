@@ -50,9 +50,6 @@ use crate::events::DaemonEvent;
 
 /// The pause after an attempt to commit, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
-/// The error message with which a job is refused while some voter runs a quorate release that is
-/// too old to store the job record.
-const OLD_VOTER: &str = "a voter runs a release that would drop the record of jobs: upgrade it";
 
 /// A function that names what is still starting on the master of a term, or returns `None` if a job
 /// may start (R315). It also gets the service that has started the job, if any.
@@ -294,9 +291,6 @@ impl JobSession {
                 // the lease, queue its request. The answer is still `Wait`, until the cluster has
                 // committed the start of the job.
                 let Some(term) = granted else { return JobVerdict::Wait };
-                if !driver.voters_keep_records() {
-                    return JobVerdict::Refused(OLD_VOTER.to_owned());
-                }
                 self.queue(claim, term, awaited);
                 JobVerdict::Wait
             }
@@ -473,7 +467,7 @@ pub(crate) fn commit(
     let mut verdict = Ok(());
     driver.update_record(JOB_RECORD, |old: Option<JobRecord>| {
         let mut record = old.unwrap_or_default();
-        verdict = apply_change(driver, &mut record, node, change);
+        verdict = apply_change(&mut record, node, change);
         if verdict.is_ok() { Some(record) } else { None }
     })?;
     Ok(verdict)
@@ -481,16 +475,7 @@ pub(crate) fn commit(
 
 /// Applies `change`, which was requested on `node`, to `record`. Returns the reason if the change
 /// is refused.
-fn apply_change(
-    driver: &Driver,
-    record: &mut JobRecord,
-    node: &Name,
-    change: &JobChange,
-) -> Result<(), String> {
-    if !driver.voters_keep_records() {
-        return Err(OLD_VOTER.to_owned());
-    }
-
+fn apply_change(record: &mut JobRecord, node: &Name, change: &JobChange) -> Result<(), String> {
     match change {
         JobChange::Missed(claim) => {
             if record.has_started(&claim.job, claim.slot) {

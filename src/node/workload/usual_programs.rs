@@ -217,22 +217,19 @@ impl ProgramWatch {
             return self.time_until_report(&old, term);
         }
 
-        // Write nothing while a voter runs an older release, which would drop the record.
-        if driver.voters_keep_records() {
-            // Commit `new` only if the record still equals `old`, from which `new` was computed.
-            let replace_old = |current: Option<ProgramRecord>| {
-                if current.unwrap_or_default() == old { Some(new.clone()) } else { None }
-            };
-            match driver.update_record(RECORD, replace_old) {
-                Ok(()) => {
-                    if let Some((_, names)) = &new.missing
-                        && new.missing != old.missing
-                    {
-                        report(driver, names);
-                    }
+        // Commit `new` only if the record still equals `old`, from which `new` was computed.
+        let replace_old = |current: Option<ProgramRecord>| {
+            if current.unwrap_or_default() == old { Some(new.clone()) } else { None }
+        };
+        match driver.update_record(RECORD, replace_old) {
+            Ok(()) => {
+                if let Some((_, names)) = &new.missing
+                    && new.missing != old.missing
+                {
+                    report(driver, names);
                 }
-                Err(why) => log::debug!("cannot record the programs of this master yet: {why}"),
             }
+            Err(why) => log::debug!("cannot record the programs of this master yet: {why}"),
         }
         RETRY_AFTER
     }

@@ -107,14 +107,9 @@ impl Standing {
 /// The information that a node of the old cluster receives about a recovered cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Claim {
-    /// The tag of the recovered cluster, or `None` if the sender runs a release before 0.7.
-    pub tag: Option<Tag>,
-    /// Whether the recovery is complete, which requires two things:
-    ///
-    /// - The operator has removed the key `forced` from the recovered cluster.yaml.
-    /// - No voter of either cluster runs a release before 0.7. Those releases cannot negotiate
-    ///   which cluster continues. They always end the recovered cluster when they see an old
-    ///   master.
+    /// The tag of the recovered cluster.
+    pub tag: Tag,
+    /// Whether the operator has removed the key `forced` from the recovered cluster.yaml.
     pub is_complete: bool,
     /// Whether the sender has authenticated with the key of a member of the old cluster.
     pub has_member_key: bool,
@@ -180,7 +175,7 @@ pub struct Exclusions {
     /// For each recovered cluster that keeps this node out of elections, the reason. The key is the
     /// tag that identifies that cluster.
     ///
-    /// The key `None` is shared by all clusters whose tag is unknown, or for which the map had no
+    /// The key `None` is shared by all clusters that were stored without a tag, or for which the map had no
     /// room. At most one entry is `Yielded`, and its key is never `None`.
     grounds: BTreeMap<Option<Tag>, Ground>,
     /// The recovered clusters that are known to have ended. Meeting a leftover node of such a
@@ -230,7 +225,7 @@ impl Exclusions {
     /// returns the reply. The node excludes itself from elections if the rules require it (R102,
     /// R104).
     pub fn meet(&mut self, ours: Standing, claim: Claim) -> Verdict {
-        if claim.tag.is_some_and(|tag| self.ended.contains(&tag)) {
+        if self.ended.contains(&claim.tag) {
             return Verdict::Continues;
         }
         if self.yielded_to().is_some() {
@@ -254,12 +249,12 @@ impl Exclusions {
             Leadership::Lost | Leadership::NeverLed => {
                 // If the table of recoveries (`grounds`) is full, record this one under the key
                 // `None`. All recoveries that do not fit share that key.
-                let has_room =
-                    self.grounds.len() < RECOVERIES_MAX || self.grounds.contains_key(&claim.tag);
+                let has_room = self.grounds.len() < RECOVERIES_MAX
+                    || self.grounds.contains_key(&Some(claim.tag));
                 let ground =
                     if claim.has_member_key { Ground::MetMember } else { Ground::MetStranger };
 
-                let tag = if has_room { claim.tag } else { None };
+                let tag = has_room.then_some(claim.tag);
                 self.exclude_self(tag, ground);
                 Verdict::NoMaster
             }
@@ -269,9 +264,6 @@ impl Exclusions {
     /// Decides, as the master of the old cluster, whether that cluster yields to the recovery in
     /// `claim` (R102). `uptime` is the longest daemon uptime among the reachable voters.
     fn decide_as_master(&mut self, uptime: Duration, claim: Claim) -> Verdict {
-        // The recovered cluster has sent no tag (its identifier), so it runs an old release. That
-        // release would not understand the reply `Yields`, so this cluster does not yield.
-        let Some(tag) = claim.tag else { return Verdict::Continues };
         let is_established = uptime >= ESTABLISHED_AFTER;
         if !claim.is_complete || is_established {
             return Verdict::Continues;
@@ -283,7 +275,7 @@ impl Exclusions {
             return Verdict::Undecided;
         }
 
-        self.exclude_self(Some(tag), Ground::Yielded);
+        self.exclude_self(Some(claim.tag), Ground::Yielded);
         Verdict::Yields
     }
 
@@ -374,8 +366,7 @@ impl DecisionWait {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Completion {
     Incomplete,
-    /// The recovery is finished: the operator has removed the key `forced` from cluster.yaml, and
-    /// no voter is known to run a release before 0.7.
+    /// The recovery is finished: the operator has removed the key `forced` from cluster.yaml.
     Complete,
 }
 
@@ -383,9 +374,8 @@ pub enum Completion {
 /// running too (R105).
 ///
 /// `Recovery::ends_beside` ranks the two clusters. In a tie, the cluster with the higher tag
-/// (identifier) ends. If `theirs` has no tag, it runs an old release. Such a release always ends
-/// its own cluster in a tie, so `ours` continues.
-pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Option<Tag>)) -> bool {
+/// (identifier) ends.
+pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Tag)) -> bool {
     let (our_recovery, our_tag) = ours;
     let (their_recovery, their_tag) = theirs;
     if !our_recovery.ends_beside(&their_recovery) {
@@ -393,5 +383,5 @@ pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Option<Tag>))
     }
 
     let is_tie = their_recovery.ends_beside(&our_recovery);
-    !is_tie || their_tag.is_some_and(|their_tag| our_tag > their_tag)
+    !is_tie || our_tag > their_tag
 }

@@ -21,7 +21,7 @@ const TAG: Tag = Hash([1; 32]);
 const OTHER_TAG: Tag = Hash([2; 32]);
 /// A claim that is strong enough to make an old cluster give way. The operator has completed the
 /// recovery, and the sender has authenticated with the key of an old member.
-const COMPLETE: Claim = Claim { tag: Some(TAG), is_complete: true, has_member_key: true };
+const COMPLETE: Claim = Claim { tag: TAG, is_complete: true, has_member_key: true };
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns the state of a node of the old cluster, five seconds after that cluster was started.
@@ -54,11 +54,9 @@ fn only_a_freshly_started_master_yields_and_only_to_a_complete_recovery_with_a_k
     let established = Standing { uptime: ESTABLISHED_AFTER, ..master };
     assert_eq!(first_meeting(established, COMPLETE), (Verdict::Continues, false));
 
-    // An old master does not give way to a cluster whose recovery is incomplete, or to one that
-    // runs an old version of quorate and so sends no tag.
-    for claim in [Claim { is_complete: false, ..COMPLETE }, Claim { tag: None, ..COMPLETE }] {
-        assert_eq!(first_meeting(master, claim), (Verdict::Continues, false));
-    }
+    // An old master does not give way to a cluster whose recovery is incomplete.
+    let incomplete = Claim { is_complete: false, ..COMPLETE };
+    assert_eq!(first_meeting(master, incomplete), (Verdict::Continues, false));
 
     // If the recovered cluster has not authenticated with the key of an old member, the old master
     // does not decide yet.
@@ -124,7 +122,7 @@ fn an_exclusion_with_a_key_survives_a_power_cut_but_only_a_yield_survives_a_rest
     let keyless = Claim { has_member_key: false, ..COMPLETE };
     assert_eq!(is_out_after(Leadership::NeverLed, &[keyless]), [false, false]);
     assert_eq!(is_out_after(Leadership::NeverLed, &[keyless, COMPLETE, keyless]), [true, false]);
-    assert_eq!(is_out_after(Leadership::Lost, &[Claim { tag: None, ..COMPLETE }]), [true, false]);
+    assert_eq!(is_out_after(Leadership::Lost, &[COMPLETE]), [true, false]);
     assert_eq!(is_out_after(Leadership::Master, &[COMPLETE]), [true, true]);
 }
 
@@ -136,7 +134,7 @@ fn an_old_node_resumes_once_every_recovery_that_it_met_has_ended() {
     // recovered cluster `OTHER_TAG`. Second, a peer reports that the old cluster has given way to
     // the recovered cluster `TAG`.
     let mut exclusions = Exclusions::default();
-    exclusions.meet(just_back(Leadership::NeverLed), Claim { tag: Some(OTHER_TAG), ..COMPLETE });
+    exclusions.meet(just_back(Leadership::NeverLed), Claim { tag: OTHER_TAG, ..COMPLETE });
     exclusions.peer_yielded(TAG);
 
     // Report that both recovered clusters have ended. Only the notice about `TAG` comes from a
@@ -190,7 +188,6 @@ fn exactly_one_of_two_recoveries_with_the_same_first_term_ends() {
     //
     // A rival without a tag runs an old release, which always shuts down in a tie. Our cluster then
     // continues, whatever its tag.
-    assert!(ends_beside_rival((same, OTHER_TAG), (same, Some(TAG))));
-    assert!(!ends_beside_rival((same, TAG), (same, Some(OTHER_TAG))));
-    assert!(!ends_beside_rival((same, OTHER_TAG), (same, None)), "an older release ends itself");
+    assert!(ends_beside_rival((same, OTHER_TAG), (same, TAG)));
+    assert!(!ends_beside_rival((same, TAG), (same, OTHER_TAG)));
 }

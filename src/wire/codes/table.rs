@@ -44,8 +44,8 @@ codes! {
             "If it lasts longer than dead_after, look up those codes and check quorate status.";
         PositionsCompared = "positions-compared":
             "The data positions that decided an election or a handover. A last known value was not \
-             sampled after the previous master ended: it comes from set-position or from release \
-             0.6, or the `position` command failed or took more than 2 s.",
+             sampled after the previous master ended: it comes from set-position, or the \
+             `position` command failed or took more than 2 s.",
             "Nothing, unless a command failed or was slow: the choice may then have missed newer \
              data. Make the command answer quickly, also while no primary runs.";
         DataLost = "data-lost" [warning]:
@@ -620,7 +620,7 @@ codes! {
              fence-confirm NODE.";
         HandoverNotUndone = "handover-not-undone":
             "The master's `backup` hook or the `stop` of a service failed, and the target has no \
-             fence hook or runs a release before 0.7, so the handover was called off.",
+             fence hook, so the handover was called off.",
             "Repair what failed. quorate transfer NODE --force hands over anyway, and may leave \
              the resource on two nodes.";
         HandoverSuccessorLost = "handover-successor-lost":
@@ -735,8 +735,8 @@ codes! {
             "Stop no other node meanwhile. If it lasts, run quorate doctor on that node.";
         NotReported = "not-reported":
             "A voter has not reported its findings about itself, so its disk and its hooks are \
-             unknown here. Releases before 0.10 report none.",
-            "Run quorate doctor on that node, or upgrade it.";
+             unknown here.",
+            "Run quorate doctor on that node.";
         SharedMachine = "shared-machine":
             "Several voters run on one machine, and are lost together.",
             "Move one of them to another machine: see two-machines.md.";
@@ -948,7 +948,7 @@ codes! {
         NodesUnwatched = "nodes-unwatched":
             "There are contacts, but none would be notified if a voter went down.",
             "If the default contact is paused, run quorate contact set CONTACT paused=false. \
-             Otherwise set `notify` and upgrade all voters, or set `watch: {nodes: off}`.";
+             Otherwise set `notify`, or set `watch: {nodes: off}`.";
         NoVerdict = "no-verdict":
             "No node can evaluate a check, so an outage of its target would go unnoticed.",
             "quorate check list shows the reason.";

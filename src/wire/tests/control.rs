@@ -136,7 +136,7 @@ fn only_nullable_fields_and_those_with_a_listed_default_may_be_missing() {
 
     // Compare the defaults that were found with the expected ones.
     let peer_report = json!({"release": null, "protocol": null, "address": null, "call": null,
-                             "is_calling": false, "shares_findings": false,
+                             "is_calling": false,
                              "passed_over": 0, "unknown": null});
     let ranking = json!({"policy": "", "automatic": false, "nodes": [], "failback": null});
     let wanted = [
@@ -156,7 +156,6 @@ fn only_nullable_fields_and_those_with_a_listed_default_may_be_missing() {
         ("peers.link_state", json!("other")),
         ("peers.said", peer_report),
         ("said.is_calling", json!(false)),
-        ("said.shares_findings", json!(false)),
         ("status.findings", json!([])),
         ("status.watchdog_armed", json!(false)),
         ("status.doubts", json!([])),

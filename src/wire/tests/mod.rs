@@ -20,7 +20,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_protocol::durable::{Durable, Identity};
+use quorate_protocol::durable::Durable;
 use quorate_protocol::fitness::{Unfitness, sendable};
 use quorate_protocol::message::{
     Fetch, Handover, HandoverRefusal, HandoverReply, Message, Offer, Released, VoteRefusal,

@@ -397,12 +397,3 @@ fn the_client_trusts_only_a_private_key_file_and_the_node_that_it_names() {
     fs::write(&anna.key_file, &text[..100]).unwrap();
     anna.ask("bravo", "status").refused(77, &["not an operator"]);
 }
-
-#[test]
-fn the_first_operator_needs_force_while_the_release_of_a_voter_is_unknown() {
-    let mut cluster = Cluster::founded(3);
-    cluster.start_without(&["charlie"]);
-    cluster.await_settled();
-    cluster.node("alpha").ask(&["operator", "add", "anna"]).refused(107, &["charlie runs an"]);
-    cluster.node("alpha").ask(&["operator", "add", "anna", "--force"]).printed();
-}

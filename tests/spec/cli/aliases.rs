@@ -11,7 +11,7 @@ use quorate_cli::{help, parse};
 use quorate_settings::masks;
 use quorate_system::init::Init;
 
-use super::args::{assert_usage_errors, complaint, output};
+use super::args::{assert_usage_errors, complaint};
 
 /// Asserts that the command line `line` is parsed as `command` with the given operands.
 #[track_caller]

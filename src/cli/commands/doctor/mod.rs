@@ -10,7 +10,6 @@ use std::path::Path;
 use facts::{Daemon, Facts};
 use findings::Diagnosis;
 use names::ResolverSetup;
-use quorate_assessment::older;
 use quorate_assessment::what_if::Consequence;
 use quorate_node::setup::inspect;
 use quorate_protocol::types::NodeId;
@@ -247,8 +246,7 @@ fn ask_daemon(socket: &ResolvedPath) -> Result<Box<FactsReport>, ClientError> {
 
 impl Answer for Box<FactsReport> {
     fn from_response(response: Response) -> Option<Self> {
-        let Response::Doctor(mut report) = response else { return None };
-        older::interpret(&mut report.status);
+        let Response::Doctor(report) = response else { return None };
         Some(report)
     }
 }

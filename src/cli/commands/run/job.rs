@@ -22,7 +22,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 use quorate_wire::control::{Request, Response};
 use quorate_wire::environment;
-use quorate_wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
+use quorate_wire::jobs::{JobChange, JobStep, JobVerdict};
 use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 use quorate_wire::run_session::GrantReport;
 
@@ -33,7 +33,7 @@ use super::output::OutputTail;
 use super::starter::Starter;
 use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_be_temporary, print, report_error};
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
+use crate::client::{self, Client, ClientError};
 use crate::commands::jobs::CHANGE_LIMIT;
 
 /// The default of `--wait` for a job: how long to wait before reporting the slot as missed.
@@ -163,7 +163,7 @@ impl<'a> JobClient<'a> {
     /// restarting.
     pub(super) fn run(&mut self) -> u8 {
         loop {
-            match self.connect() {
+            match self.run.try_connect() {
                 Ok(client) => {
                     if let Next::Exit(code) = self.serve(client) {
                         return code;
@@ -187,14 +187,6 @@ impl<'a> JobClient<'a> {
                 return code;
             }
         }
-    }
-
-    /// Connects to the daemon. First checks with a harmless request that the daemon supports jobs.
-    /// An older daemon would react to the real job request by closing the connection without an
-    /// explanation.
-    fn connect(&self) -> Result<Client, ClientError> {
-        client::ask::<JobsReport>(self.run.socket_path, &Request::Jobs {}, ANSWER_LIMIT)?;
-        self.run.try_connect()
     }
 
     /// Asks the daemon repeatedly whether to run the job in this slot, until there is a decision or

@@ -312,18 +312,8 @@ impl<'a> RunClient<'a> {
     /// Asks the daemon to give up mastership, and to avoid regaining it for `hold_off`.
     fn step_down(&self, hold_off: Duration) -> Result<(), String> {
         let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
-        let ask = |request: Request| {
-            client::ask::<HandoverReport>(self.socket_path, &request, ANSWER_LIMIT)
-        };
-
-        // An older daemon that has been running since before an upgrade rejects `GiveAway`. Fall
-        // back to the request that `quorate step-down` sends.
-        let answer = match ask(Request::GiveAway { hold_off_ms }) {
-            Err(ClientError::Refused(_)) => ask(Request::StepDown { hold_off_ms }),
-            answer => answer,
-        };
-
-        match answer {
+        let request = Request::GiveAway { hold_off_ms };
+        match client::ask::<HandoverReport>(self.socket_path, &request, ANSWER_LIMIT) {
             Ok(report) if report.outcome == HandoverOutcome::Refused => Err(report.message),
             Ok(_) => Ok(()),
             Err(error) => Err(error.to_string()),

@@ -15,16 +15,14 @@ use std::os::unix::fs::MetadataExt;
 use quorate_settings::paths::Paths;
 use quorate_settings::{ConfigError, assignment, extension, masks, names, service, service_edit};
 use quorate_system::atomic_file;
-use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::StatusReport;
-use quorate_wire::services::{OLDER_RELEASE, ServiceProblem, ServiceReport};
+use quorate_wire::services::ServiceReport;
 
 use super::control::is_listed_as_stopped;
 use super::file::{FileBase, file_of, read_installed, store, unchanged};
 use super::preflight::run_preflight;
 use super::rollout::{activate, advise_pull, record_as_wanted};
-use super::{POLL_EVERY, REPLICATION_TIMEOUT, command_line, fetch_report, find, service_name};
+use super::{command_line, find, service_name};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
@@ -185,7 +183,7 @@ impl FileChange<'_> {
         if let Some(report_before) = status_before.as_ref().and_then(|before| find(before, name)) {
             warn_of_superseded_change(report_before, &status.node, new_digest, console);
         }
-        advise_other_nodes(paths, &status, report, new_digest, console);
+        advise_other_nodes(report, new_digest, console);
         Ok(FileBase::Current)
     }
 
@@ -261,52 +259,12 @@ fn warn_of_superseded_change(
 
 /// Tells the operator how to update the nodes whose definition differs from `new_digest`.
 fn advise_other_nodes(
-    paths: &Paths,
-    status: &StatusReport,
     report: &ServiceReport,
     new_digest: Option<&String>,
     console: &mut Console<'_>,
 ) {
-    // Collect the nodes that should pull the file. A node whose release does not support services
-    // cannot do so, and only gets a note.
-    let mut outdated = Vec::new();
     let with_files = report.nodes.iter().filter(|copy| !copy.is_from_command_line());
-    for copy in with_files.filter(|copy| copy.digest.as_ref() != new_digest) {
-        if copy.problem == Some(ServiceProblem::OlderRelease) {
-            console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", copy.node));
-        } else {
-            outdated.push(copy.node.as_str());
-        }
-    }
-
-    // Normally the other nodes should pull the new file. But if the master runs an old release, it
-    // has not recorded this change, and a pull would fetch the master's old file. In that case,
-    // advise copying the file to the master instead.
-    if let Some(master) = status.master.as_ref().map(|master| master.id.as_str())
-        && outdated.contains(&master)
-        && !await_wanted_definition(paths, &report.name)
-    {
-        console.note(&format!(
-            "next: copy the file to the master, {master}, and reload quorate there. Its release \
-             does not record changes on other nodes, so a pull would undo this one"
-        ));
-    } else {
-        advise_pull(&outdated, console);
-    }
-}
-
-/// Waits until the cluster has recorded which definition of the service `name` all nodes should
-/// have. Returns false on a timeout. The wait always times out if the master runs release 0.10,
-/// which keeps no such record.
-fn await_wanted_definition(paths: &Paths, name: &str) -> bool {
-    let began = Stopwatch::start();
-    loop {
-        if fetch_report(&paths.socket, name).is_ok_and(|report| report.wanted.is_some()) {
-            return true;
-        }
-        if began.left_of(REPLICATION_TIMEOUT).is_zero() {
-            return false;
-        }
-        pause(POLL_EVERY);
-    }
+    let outdated = with_files.filter(|copy| copy.digest.as_ref() != new_digest);
+    let nodes: Vec<&str> = outdated.map(|copy| copy.node.as_str()).collect();
+    advise_pull(&nodes, console);
 }

@@ -109,9 +109,6 @@ fn refusal(why: &HandoverRefusal, to: Option<&NodeId>) -> String {
 
 /// Returns a refusal for a transfer without `--force` if the newly elected master is still waiting
 /// for a former master to clean up or be fenced (R222).
-///
-/// This node must refuse the request itself, instead of forwarding it to the master. A master that
-/// runs release 0.10 would take the transfer as confirmation that the former master is fenced.
 pub(crate) fn waits_for_holder(view: &View) -> Option<HandoverReport> {
     let record = &view.holder_record;
     let former = FormerMasters::of(view);

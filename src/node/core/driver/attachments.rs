@@ -89,9 +89,6 @@ impl Driver {
     ///
     /// Only the master can update records. It can do so as soon as it is elected, even before it
     /// may start services.
-    ///
-    /// A master with a release before 0.7 does not support named records, and either drops them or
-    /// never updates them. See [`Self::voters_keep_records`].
     pub fn update_record<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,

@@ -16,7 +16,6 @@
 //!
 //! | case | committed record | local version |
 //! |---|---|---|
-//! | no record is committed yet, and a voter's release is too old to keep one | unchanged | changed |
 //! | the commit succeeds | changed | discarded |
 //! | cluster.yaml would exceed its size limit | unchanged | changed |
 //! | the commit fails for another reason (returns the error) | possibly changed | unchanged |
@@ -332,13 +331,6 @@ impl Driver {
             Some(record)
         };
 
-        let stored = decode(&self.committed());
-        if !self.may_commit_holder_record(&stored) {
-            let in_memory = changed(stored);
-            self.lock().fence.local = in_memory;
-            return Ok(());
-        }
-
         let outcome = self.update_attachment(|present| {
             let stored = decode(present);
             let record = changed(stored.clone())?;
@@ -361,22 +353,13 @@ impl Driver {
                 if local.is_none() {
                     log::error!("the record of holders is kept only on this node: {error}");
                 }
-                changed(stored)
+                changed(decode(&self.committed()))
             }
             Err(error) => return Err(error),
         };
 
         self.lock().fence.local = in_memory;
         Ok(())
-    }
-
-    /// Returns whether a change to the list of nodes that may hold resources can be committed.
-    /// `stored` is the committed list, or the default value if there is none yet.
-    ///
-    /// A voter with an old release does not know the list, and would drop it as master. So the list
-    /// is not created while there is such a voter. Once it exists, changes are always committed.
-    fn may_commit_holder_record(&self, stored: &HolderRecord) -> bool {
-        self.voters_keep_records() || *stored != HolderRecord::default()
     }
 
     /// Records an operator's confirmation that `node` holds no resources, so that it counts as
@@ -498,13 +481,6 @@ impl Driver {
         // This node sets `complete_until` to `term` when it has added to the record all former
         // masters that have not cleaned up. Until then, it is still taking over.
         is_gated && !is_caretaker && core.holder_record().complete_until != term
-    }
-
-    /// Returns whether `master` has finished fencing in `term`. It must have recorded all former
-    /// masters that have not cleaned up, and no node in that record may still need fencing.
-    pub(crate) fn has_fenced_all(&self, master: &NodeId, term: Term) -> bool {
-        let record = self.holder_record();
-        record.complete_until == term && record.may_act(master)
     }
 }
 

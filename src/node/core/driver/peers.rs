@@ -1,10 +1,8 @@
-//! The driver's access to the network: the connections to the peers, and the features that the
-//! peers' releases support.
+//! The driver's access to the network and to the connections with the peers.
 
 use std::collections::BTreeMap;
 
 use quorate_protocol::types::NodeId;
-use quorate_wire::hello::FeatureLevel;
 
 use super::{Driver, Notice};
 use crate::network::{ConnectionStatus, Network};
@@ -25,26 +23,6 @@ impl Driver {
     pub fn locate(&self, peer: &NodeId, place: &str) -> Result<(), String> {
         let network = self.network.get().ok_or("this node is still starting")?;
         network.locate(peer, place).inspect(|()| self.notify(Notice::Addresses))
-    }
-
-    /// Returns the lowest feature level (the set of features that a release supports) among the
-    /// voters that have connected since this daemon started.
-    ///
-    /// A voter is old only if its hello has said so (M9). Any other voter may be down, and waiting
-    /// for it would disable features for as long, even the alert that reports its failure.
-    pub fn lowest_known_level(&self) -> FeatureLevel {
-        let config = self.committed().config;
-        let connections = self.connections();
-
-        let levels =
-            config.members.voters().filter_map(|it| connections.get(&it.id)?.peer_info.level);
-        levels.fold(FeatureLevel::CURRENT, Ord::min)
-    }
-
-    /// Returns whether the voters run releases that preserve the records attached to cluster.yaml.
-    /// An older release would drop those records.
-    pub(crate) fn voters_keep_records(&self) -> bool {
-        self.lowest_known_level() >= FeatureLevel::RECORDS
     }
 
     /// Returns the peers whose latest hello says that they run the small build, which has no

@@ -21,7 +21,7 @@ use quorate_wire::cluster_query::{
 };
 use rustls::pki_types::CertificateDer;
 
-use super::{OwnCluster, has_older_voter};
+use super::OwnCluster;
 use crate::input_sink::ClusterState;
 use crate::network::identity_checks::recoveries::Proved;
 use crate::network::keys::pin_of;
@@ -47,7 +47,7 @@ pub(crate) fn receive(
 
     let Some(state) = shared.delivery.cluster_state() else { return Err(SessionError::Closed) };
     let checks = &shared.identity_checks;
-    let own = OwnCluster::running(shared, &state);
+    let own = OwnCluster::of(&state.accepted, &state.committed);
     let former = checks.former(|id| query.cluster == named(id, &number));
     // Note whether our cluster has already given way to a new cluster from a forced recovery.
     // Answering the query below may cause it to give way, and that change has to be announced.
@@ -62,7 +62,7 @@ pub(crate) fn receive(
         ClusterAnswer::Recovered {
             generation: own.generation,
             term: own.recovery.newest,
-            successor: Some(own.as_successor(&number, has_ended)),
+            successor: own.as_successor(&number, has_ended),
             // Return a hash of the caller's storage id, which appears only in the cluster.yaml of
             // the caller's cluster. That proves that this node was a member of that cluster.
             yours: former.disks.get(&query.node).map(|disk| disk_named(*disk, &number)),
@@ -188,10 +188,6 @@ fn evaluate(
         return Some(Verdict::NoMaster);
     }
 
-    // Our master gives way to the caller's cluster only if the forced recovery that created it is
-    // complete. It must not give way while one of our voters runs a release that is too old to do
-    // the same. So in that case, treat the recovery as incomplete.
-    let is_complete = theirs.is_complete && !has_older_voter(shared, state);
-    let claim = Claim { tag: theirs.tag, is_complete, has_member_key };
+    let claim = Claim { tag: theirs.tag, is_complete: theirs.is_complete, has_member_key };
     Some(checks.answer_recovery(peer, theirs.generation, state.standing, claim))
 }

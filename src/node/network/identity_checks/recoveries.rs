@@ -76,15 +76,8 @@ pub(crate) fn ends_for(
     found.iter().find_map(|(voter, found)| match found {
         // The voter belongs to a rival cluster, which was created by a separate forced recovery of
         // the same old cluster.
-        Found::Answers(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
+        Found::Answers(ClusterAnswer::Recovered { successor: theirs, .. }) => {
             ends_for_rival(&voter.id, ours, theirs)
-        }
-        // The voter belongs to a rival cluster, created by a separate forced recovery of the same
-        // old cluster. One of the two clusters has to shut down. This answer has no `successor`
-        // field, so the rival runs an older release. That release never shuts down, so our cluster
-        // must.
-        Found::Answers(ClusterAnswer::Recovered { generation, term, .. }) => {
-            Some(recovered_twice_message(&voter.id, *generation, term))
         }
         // This voter still belongs to the old cluster, and has given the verdict that forces our
         // cluster to shut down (`decisive`). Name the voter in the reason.
@@ -98,11 +91,7 @@ pub(crate) fn ends_for(
                 voter.id
             ))
         }
-        Found::Answers(_)
-        | Found::Older { .. }
-        | Found::OtherKey
-        | Found::Silent(_)
-        | Found::Unclear(_) => None,
+        Found::Answers(_) | Found::OtherKey | Found::Silent(_) | Found::Unclear(_) => None,
     })
 }
 
@@ -118,7 +107,7 @@ pub(crate) fn verdict(found: &Found) -> Option<Verdict> {
 /// created by a separate forced recovery of the same old cluster as ours.
 pub(crate) fn is_rival(found: &Found) -> bool {
     let Found::Answers(ClusterAnswer::Recovered { successor, .. }) = found else { return false };
-    successor.as_ref().is_some_and(|theirs| !theirs.has_ended)
+    !successor.has_ended
 }
 
 /// Returns the reason why the cluster `ours` has to shut down in favour of `theirs`, or `None` if
@@ -131,14 +120,12 @@ fn ends_for_rival(other: &NodeId, ours: &OwnCluster, theirs: &Successor) -> Opti
     if !must_give_way || theirs.has_ended {
         return None;
     }
-    Some(recovered_twice_message(other, theirs.generation, &theirs.began))
-}
 
-fn recovered_twice_message(other: &NodeId, generation: u64, began: &dyn Display) -> String {
-    format!(
+    let Successor { generation, began, .. } = theirs;
+    Some(format!(
         "this cluster was {RECOVERED_TWICE}: {other} continues as generation {generation} since \
          term {began}, and this node would be a second master beside it"
-    )
+    ))
 }
 
 /// Returns the message that is shown when this node learns from `peer` that its cluster was
@@ -243,7 +230,7 @@ impl IdentityChecks {
     pub(crate) fn note_refused(&self, peer: &NodeId, error: &HelloError) {
         if let HelloError::Recovered { theirs, .. } = error {
             self.report_recovery(peer, error);
-            self.exclude_self(peer, Some(tag_of(*theirs)), Proved::MemberKey);
+            self.exclude_self(peer, tag_of(*theirs), Proved::MemberKey);
         }
     }
 
@@ -252,12 +239,10 @@ impl IdentityChecks {
         let ClusterAnswer::Recovered { generation, successor, .. } = answer else { return };
 
         // A forced recovery has created a new cluster from ours. Unless that new cluster has
-        // already shut down, raise an alarm, and withdraw from elections if necessary. `successor`
-        // is `None` if the peer runs an older release. Such a release never shuts its cluster down.
-        let has_ended = successor.as_ref().is_some_and(|theirs| theirs.has_ended);
-        if !has_ended {
+        // already shut down, raise an alarm, and withdraw from elections if necessary.
+        if !successor.has_ended {
             self.report_generation(peer, *generation);
-            self.exclude_self(peer, successor.as_ref().and_then(|theirs| theirs.tag), proved);
+            self.exclude_self(peer, successor.tag, proved);
         }
     }
 
@@ -269,7 +254,7 @@ impl IdentityChecks {
     /// Without a master, the node normally withdraws from elections (see `Exclusions::meet`). It
     /// keeps taking part if an ordinary failover may still be in progress. It also does so if it
     /// has had a master since it started, and `peer` has proved only a storage id.
-    fn exclude_self(&self, peer: &NodeId, tag: Option<Tag>, proved: Proved) {
+    fn exclude_self(&self, peer: &NodeId, tag: Tag, proved: Proved) {
         let Some(state) = self.delivery.cluster_state() else { return };
         // Always pass `is_complete: false`, even if the recovery is complete. For an incomplete
         // recovery, `meet` withdraws this node from elections only if it knows no master, which is

@@ -25,6 +25,7 @@ use quorate_protocol::types::Hash;
 use quorate_system::epoll::Wants;
 use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
+use quorate_wire::codec::carries_document;
 
 use super::Wake;
 use crate::network::backoff::DialBackoff;
@@ -322,7 +323,7 @@ fn begin_message(
 ) -> Result<PartialWrite, SessionError> {
     session.queue_preamble(shared)?;
 
-    if session.should_send_as_patch(message) {
+    if carries_document(message) {
         let base = session.choose_base(message, &link.announced, &shared.recent_documents);
         return session.begin_patch(cache.patch(message, base.as_ref())?);
     }

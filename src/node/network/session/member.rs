@@ -1,9 +1,8 @@
 //! The protocol of a session between two members.
 //!
-//! The two sides first exchange *hellos*, in which each describes itself and lists the optional
-//! frames that it accepts. Afterwards, election messages travel only from the client to the server.
-//! The client calls `queue_preamble` before each message, and the server reads with
-//! `buffered_message`.
+//! The two sides first exchange *hellos*, in which each describes itself. Afterwards, election
+//! messages travel only from the client to the server. The client calls `queue_preamble` before
+//! each message, and the server reads with `buffered_message`.
 //!
 //! The server sends only *tickets*. A ticket is a callback request: it asks the client to open
 //! another connection to the server.
@@ -22,7 +21,7 @@ use quorate_wire::frame::{self, Class, Frame};
 use quorate_wire::hello::Hello;
 use quorate_wire::patch::Holdings;
 
-use super::{Session, SessionError, patches};
+use super::{Session, SessionError};
 use crate::network::document_parser::QuickConfig;
 use crate::network::state::NetworkState;
 
@@ -76,8 +75,7 @@ impl Session {
         self.read_hello(ours, proved, deadline)
     }
 
-    /// Receives the other side's hello and validates it against `ours`. Records which optional
-    /// features the other side supports.
+    /// Receives the other side's hello and validates it against `ours`.
     fn read_hello(
         &mut self,
         ours: &Hello,
@@ -93,20 +91,11 @@ impl Session {
         theirs.fits(ours, proved).map_err(SessionError::Hello)?;
 
         self.is_newer = theirs.is_newer();
-        self.takes_deltas = theirs.deltas;
-        self.takes_findings = theirs.findings;
-        self.patches = theirs.patches.then(patches::Patches::default);
         // Our hello has already told the peer how often this node has written to disk
         // (`ours.sequence`). Remember that count, so that an update is sent only when it grows.
-        // `None` means that the peer's release cannot receive such updates.
-        self.sent_progress = theirs.hears_progress.then_some(ours.sequence);
+        self.sent_progress = ours.sequence;
 
         Ok(theirs)
-    }
-
-    /// Returns whether the other side accepts `Delta` frames.
-    pub(crate) fn takes_deltas(&self) -> bool {
-        self.takes_deltas
     }
 
     /// Queues the updates that must precede the next message. Each is sent only if it has changed:
@@ -128,10 +117,6 @@ impl Session {
     ///
     /// Call this only when all earlier data has been written, so that the TLS buffer has room.
     pub(crate) fn queue_findings(&mut self, shared: &NetworkState) -> Result<bool, SessionError> {
-        if !self.takes_findings {
-            return Ok(false);
-        }
-
         let Some(frame) = lock(&shared.own_findings).clone() else { return Ok(false) };
         // Skip the report if it is the one that was sent last. A changed report is always a new
         // allocation, so comparing pointers is enough.
@@ -149,24 +134,16 @@ impl Session {
     ///
     /// Call this only when all earlier data has been written, so that the TLS buffer has room.
     pub(crate) fn queue_progress(&mut self, written: u64) -> Result<(), SessionError> {
-        let Some(digits) = self.unsent_progress(written) else { return Ok(()) };
+        if self.sent_progress >= written {
+            return Ok(());
+        }
+
+        self.sent_progress = written;
+        let digits = written.to_string();
         let header = frame::header(Class::Progress, digits.as_bytes())?;
         let mut writer = self.tls.writer();
         writer.write_all(&header)?;
         Ok(writer.write_all(digits.as_bytes())?)
-    }
-
-    /// Returns `written`, this node's count of disk writes, as the text to send to the peer, and
-    /// remembers that it was sent. Returns `None` if the peer already has this count, or if its
-    /// release cannot receive it.
-    fn unsent_progress(&mut self, written: u64) -> Option<String> {
-        // `sent_progress` is `None` if the other side does not support progress frames.
-        let sent = self.sent_progress?;
-        if sent >= written {
-            return None;
-        }
-        self.sent_progress = Some(written);
-        Some(written.to_string())
     }
 
     /// Returns the next message and its size in bytes, or `None` if no complete frame is buffered.
@@ -229,11 +206,11 @@ impl Session {
                 Received::Findings(Box::new(report.map_err(malformed)?))
             }
             Class::Part => {
-                self.collect_part(class, payload)?;
+                self.collect_part(payload)?;
                 Received::Part
             }
             Class::LastPart => {
-                self.collect_part(class, payload)?;
+                self.collect_part(payload)?;
                 let applied = self.apply_patch(&shared.recent_documents);
                 let patched = applied.map_err(SessionError::Message)?;
 

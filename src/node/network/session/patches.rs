@@ -83,15 +83,10 @@ pub(crate) fn encode(message: &Message, base: Option<&Document>) -> io::Result<P
 }
 
 impl Session {
-    /// Returns whether `message` should be sent as a patch.
-    pub(crate) fn should_send_as_patch(&self, message: &Message) -> bool {
-        self.patches.is_some() && codec::carries_document(message)
-    }
-
     /// Returns whether parts of a patch remain to be sent. Until they are sent, no other cluster
     /// configuration can be sent in this session.
     pub(crate) fn has_parts(&self) -> bool {
-        self.patches.as_ref().is_some_and(|patches| patches.outgoing.is_some())
+        self.patches.outgoing.is_some()
     }
 
     /// Queues an announcement of the revision that this node has, unless the other side already
@@ -99,13 +94,12 @@ impl Session {
     ///
     /// Call this only when all earlier data has been written, so that the TLS buffer has room.
     pub(crate) fn queue_holdings(&mut self, recent: &RecentDocuments) -> Result<(), SessionError> {
-        let Some(patches) = &mut self.patches else { return Ok(()) };
         let Some(holdings) = recent.holdings() else { return Ok(()) };
-        if patches.sent_holdings == Some(holdings) {
+        if self.patches.sent_holdings == Some(holdings) {
             return Ok(());
         }
 
-        patches.sent_holdings = Some(holdings);
+        self.patches.sent_holdings = Some(holdings);
         let payload = holdings.encode();
         let header = frame::header(Class::Holdings, &payload)?;
         Ok(self.tls.writer().write_all(&[&header[..], &payload].concat())?)
@@ -123,7 +117,7 @@ impl Session {
         recent: &RecentDocuments,
     ) -> Option<Document> {
         let document = codec::document_of(message)?;
-        let last_sent = self.patches.as_mut()?.last.replace(document.to_patch_base());
+        let last_sent = self.patches.last.replace(document.to_patch_base());
 
         // Search this node's cache for the revision that the peer says it has. If it is not cached,
         // a revision with the same cluster.yaml text also works as the base of the patch.
@@ -159,9 +153,7 @@ impl Session {
                 .map_err(io::Error::from)?;
         }
 
-        if let Some(patches) = &mut self.patches {
-            patches.outgoing = Some(OutgoingPatch { patch, offset: 0 });
-        }
+        self.patches.outgoing = Some(OutgoingPatch { patch, offset: 0 });
         Ok(self.take_part().unwrap_or_default())
     }
 
@@ -174,7 +166,7 @@ impl Session {
     /// Returns the next part of the outgoing patch as a frame. The patch is forgotten after its
     /// last part.
     fn take_part(&mut self) -> Option<PartialWrite> {
-        let outgoing = &mut self.patches.as_mut()?.outgoing;
+        let outgoing = &mut self.patches.outgoing;
         let OutgoingPatch { patch, offset } = outgoing.take()?;
         let end = patch.len().min(offset + Class::Part.limit());
         let is_last = end == patch.len();
@@ -188,8 +180,8 @@ impl Session {
     }
 
     /// Appends a received part to the incoming patch. Fails if the patch exceeds `PATCH_MAX`.
-    pub(super) fn collect_part(&mut self, class: Class, part: &[u8]) -> Result<(), SessionError> {
-        let patches = self.patches.as_mut().ok_or(SessionError::Unexpected(class))?;
+    pub(super) fn collect_part(&mut self, part: &[u8]) -> Result<(), SessionError> {
+        let patches = &mut self.patches;
         if patches.incoming.len() + part.len() > PATCH_MAX {
             return Err(SessionError::Message(WireError::BadPatch));
         }
@@ -200,7 +192,7 @@ impl Session {
     /// Applies the patch that has been collected from its parts, and returns the resulting encoded
     /// message.
     pub(super) fn apply_patch(&mut self, recent: &RecentDocuments) -> Result<Vec<u8>, WireError> {
-        let patches = self.patches.as_mut().ok_or(WireError::BadPatch)?;
+        let patches = &mut self.patches;
         let last = patches.last.take();
         // The patch identifies its base revision by a hash. Try the last revision that was received
         // in this session, and then the cache.
@@ -210,8 +202,8 @@ impl Session {
 
     /// Keeps the configuration in a received `message`, because the next patch may be based on it.
     pub(super) fn note_document(&mut self, message: &Message) {
-        if let (Some(patches), Some(document)) = (&mut self.patches, codec::document_of(message)) {
-            patches.last = Some(document.to_patch_base());
+        if let Some(document) = codec::document_of(message) {
+            self.patches.last = Some(document.to_patch_base());
         }
     }
 }

@@ -5,7 +5,7 @@
 //! done, or until a deadline passes.
 
 use quorate_system::poll::Deadline;
-use quorate_wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
+use quorate_wire::cluster_query;
 use quorate_wire::codec::ConfigParser;
 use quorate_wire::frame::Class;
 use quorate_wire::join::{self, JoinAnswer, JoinRequest};
@@ -14,15 +14,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{FRAME_LIMIT, Session, SessionError};
-
-/// The reply to a cluster query, which asks a node which cluster it belongs to.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Reply {
-    Answer(ClusterAnswer),
-    /// The other side sent a hello instead of an answer. Its release does not support cluster
-    /// queries, so it treated this session as a member's session.
-    Hello,
-}
 
 impl Session {
     /// Returns whether ALPN has selected the protocol for join requests.
@@ -62,31 +53,6 @@ impl Session {
         self.tls.alpn_protocol() == Some(cluster_query::PROTOCOL)
     }
 
-    /// Sends `query`, which asks the other side which cluster it belongs to, and receives the
-    /// reply.
-    ///
-    /// If the other side rejects our key, the error appears here rather than in the handshake. In
-    /// TLS 1.3, the client's handshake completes before the server checks the client's key.
-    pub(crate) fn ask_for_cluster(
-        &mut self,
-        query: &ClusterQuery,
-        deadline: Deadline,
-    ) -> Result<Reply, SessionError> {
-        // A server with an older release does not negotiate the query protocol, and sends a hello
-        // instead.
-        if !self.is_for_cluster_query() {
-            let frame = self.receive(deadline, Some(deadline))?;
-            let is_hello = frame.class == Class::Hello;
-            return if is_hello {
-                Ok(Reply::Hello)
-            } else {
-                Err(SessionError::Unexpected(frame.class))
-            };
-        }
-
-        self.send_query(query, deadline).map(Reply::Answer)
-    }
-
     /// Returns whether ALPN has selected the protocol for roll calls.
     pub(crate) fn is_for_roll_call(&self) -> bool {
         self.tls.alpn_protocol() == Some(roll_call::PROTOCOL)
@@ -94,6 +60,9 @@ impl Session {
 
     /// Sends a cluster query or a roll call, and receives the answer. Both use the same frame
     /// classes as a join request and its answer.
+    ///
+    /// If the other side rejects our key, the error appears here rather than in the handshake. In
+    /// TLS 1.3, the client's handshake completes before the server checks the client's key.
     pub(crate) fn send_query<A: DeserializeOwned>(
         &mut self,
         query: &impl Serialize,

@@ -16,7 +16,7 @@ use quorate_system::thread::lock;
 use quorate_wire::callback::Ticket;
 use quorate_wire::codes::Code;
 use quorate_wire::findings::SelfReport;
-use quorate_wire::hello::{Hello, HelloError};
+use quorate_wire::hello::Hello;
 use quorate_wire::state_metadata::DiskProgress;
 
 use super::NetworkState;
@@ -204,10 +204,9 @@ impl NetworkState {
         lock(&self.inbound).get(peer).map(|session| session.instance)
     }
 
-    /// Returns the incoming session of `peer` if the peer supports callbacks. Callback requests are
-    /// sent over that session.
+    /// Returns the incoming session of `peer`, over which callback requests are sent.
     pub(crate) fn callback_session(&self, peer: &NodeId) -> Option<Arc<InboundSession>> {
-        lock(&self.inbound).get(peer).filter(|session| session.hello.callbacks).cloned()
+        lock(&self.inbound).get(peer).cloned()
     }
 
     /// Wakes the thread that reads `session`, so that it sends the pending callback requests, which

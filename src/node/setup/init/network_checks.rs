@@ -15,7 +15,7 @@ use quorate_wire::cluster_query::{ClusterAnswer, SameCluster};
 
 use crate::network::cluster_query::{Found, Origin, Question};
 use crate::network::connect::Sources;
-use crate::network::identity_checks::{JOIN_INSTEAD, refusal_by_older};
+use crate::network::identity_checks::JOIN_INSTEAD;
 use crate::network::listen_sockets::ListenSockets;
 use crate::network::tls::Keys;
 
@@ -53,7 +53,7 @@ fn check_answer(
     let Member { id, address, .. } = voter;
     match found {
         // These results are no evidence of a conflicting cluster.
-        Found::Silent(_) | Found::OtherKey | Found::Older { takes_our_key: true } => Ok(()),
+        Found::Silent(_) | Found::OtherKey => Ok(()),
         Found::Unclear(why) => Err(Failure::new(
             Exit::TryAgain,
             format!(
@@ -61,7 +61,6 @@ fn check_answer(
                  {why}. If its daemon hangs, stop or restart it, then try again"
             ),
         )),
-        Found::Older { takes_our_key: false } => refused(&refusal_by_older(id)),
         Found::Answers(ClusterAnswer::Other) => refused(&format_args!(
             "{id} at {address} already belongs to another cluster: remove its line, or run \
              `quorate init --renew` there and enter the line that it prints"

@@ -154,7 +154,7 @@ pub(super) fn check_gone(
                 has_other_key = true;
                 alive.push(format!("{} (another key answers at {})", voter.id, voter.address));
             }
-            found @ (Found::Answers(_) | Found::Older { .. } | Found::Unclear(_)) => {
+            found @ (Found::Answers(_) | Found::Unclear(_)) => {
                 alive.push(format!("{} ({})", voter.id, signs_of_life(&found)))
             }
         }
@@ -262,10 +262,7 @@ fn ask_about(voter: &Member) -> Result<(), Failure> {
 /// Describes the evidence that a voter is, or may be, running.
 fn signs_of_life(found: &Found) -> String {
     match found {
-        Found::Older { takes_our_key: false } => {
-            "it answers, and does not know this node's key".to_owned()
-        }
-        Found::Answers(_) | Found::Older { .. } | Found::OtherKey => "it answers".to_owned(),
+        Found::Answers(_) | Found::OtherKey => "it answers".to_owned(),
         Found::Unclear(why) | Found::Silent(why) => why.clone(),
     }
 }

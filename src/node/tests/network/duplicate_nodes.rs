@@ -51,7 +51,8 @@ fn is_message_accepted(stream: &mut TlsStream, alpha: &Station) -> bool {
         match stream.read(&mut [0]) {
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Ok(0) | Err(_) => return false,
-            Ok(_) => panic!("alpha must not send data on an inbound session after its hello"),
+            // Alpha cannot dial bravo, and so asks for a callback.
+            Ok(_) => {}
         }
     }
 }

@@ -411,11 +411,11 @@ pub(super) fn assert_stalled_reader_is_disconnected(role: MemberRole) {
     session.write_all(&greeting(&stalled)).unwrap();
     alpha.wait_for_link(&stalled, "connected");
 
-    // Send large documents to the stalled peer until alpha gives up on it. In every round, a
-    // message to the healthy peer must still arrive.
+    // Send large documents to the stalled peer until alpha gives up on it. They all differ, so that
+    // their patches are large too. In every round, a message to the healthy peer must still arrive.
     let mut version = 0;
     wait_until("the stalled peer is disconnected", || {
-        alpha.send(&stalled, offer(1 << 20));
+        alpha.send(&stalled, Message::Offer(Offer { document: random_document(version) }));
         alpha.send(&healthy, fetch(version));
         version += 1;
         wait_until("the healthy peer receives its message", || {

@@ -9,12 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_protocol::message::{Message, Offer};
-use quorate_protocol::types::Rng;
 use quorate_system::thread::spawn;
 use quorate_wire::attachment::with_named;
 use rustix::net::sockopt;
 
-use super::{Station, document, fetch, parse_config, wait_until};
+use super::{Station, document, fetch, parse_config, random_document, wait_until};
 
 /// The byte counter of a relay, shared between the relay thread and the test.
 struct Meter {
@@ -75,10 +74,9 @@ fn metered(role: MemberRole) -> (Station, Station, Arc<Meter>) {
     (alpha, bravo, meter)
 }
 
-/// Returns a document of 250 kB that compresses to half its size.
+/// Returns a document of 250 kB, which is the same at each call.
 fn large() -> Document {
-    let mut rng = Rng::new(5);
-    document(&(0..14_000).map(|_| format!("#{:016x}\n", rng.bits())).collect::<Vec<_>>().concat())
+    random_document(5)
 }
 
 #[test]

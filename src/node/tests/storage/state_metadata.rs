@@ -126,7 +126,7 @@ fn exclusions_by_a_recovery_end_only_after_an_orderly_restart_without_a_reboot()
     assert!(keeps_exclusions(None, None), "no boot is known");
 }
 
-/// The key `led_alone_until`, which release 0.9.0 wrote when a single-node cluster stopped, is
+/// The key `led_alone_until`, which release 0.9.0 stored when a single-node cluster stopped, is
 /// unknown to this release and must be ignored.
 #[test]
 fn metadata_with_a_key_of_another_release_is_read() {

@@ -1,5 +1,5 @@
 //! Tests that this build can use the state directories written by the first published build.
-//! `tests/lab/upgrade.rs` also starts daemons on them.
+//! `tests/lab/stored.rs` also starts daemons on them.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ use crate::support::node::Node;
 
 /// An archive with the home directories of the three nodes of a cluster, as the first published
 /// build wrote them.
-const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/state-of-f9d3130.tar.gz");
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/stored/f9d3130.tar.gz");
 
 #[test]
 fn doctor_accepts_the_state_written_by_the_first_published_build() {
@@ -30,6 +30,6 @@ fn doctor_accepts_the_state_written_by_the_first_published_build() {
         let has = |code: &str| findings.iter().any(|finding| finding["code"] == code);
         assert!(has("daemon-down") && !has("cannot-start"), "{report}");
         let page = node.ask(&["doctor", "--all"]).stdout;
-        assert!(page.contains("cluster shop: term 5"), "{page}");
+        assert!(page.contains("cluster shop: term 4"), "{page}");
     }
 }

@@ -126,7 +126,7 @@ impl World {
 
         // Old members that connect to this node learn of the recovery in the handshake.
         let callers = self.old_callers(machine);
-        let tag = Some(self.generation(machine).tag());
+        let tag = self.generation(machine).tag();
         for caller in &callers {
             self.deliver_claim(*caller, Claim { tag, is_complete: false, has_member_key: true });
         }
@@ -154,7 +154,7 @@ impl World {
     /// Makes `asker`, a node of a recovered cluster, query each voter of the old clusters once.
     /// Shuts the recovered cluster down if the replies require it.
     fn query_old_voters(&mut self, asker: usize) {
-        let tag = Some(self.generation(asker).tag());
+        let tag = self.generation(asker).tag();
         let completion = self.completion(asker);
         let is_complete = completion == Completion::Complete;
 
@@ -208,7 +208,7 @@ impl World {
         let is_rival = our_generation != their_generation && !is_old_cluster;
 
         let ours = (self.recovery(machine), our_generation.tag());
-        let theirs = (self.recovery(other), Some(their_generation.tag()));
+        let theirs = (self.recovery(other), their_generation.tag());
         is_rival && self.may_run_daemon(other) && ends_beside_rival(ours, theirs)
     }
 
@@ -272,7 +272,7 @@ impl World {
     /// Delivers a delayed claim that the recovery of `asker` is complete. Scripted scenarios call
     /// this.
     pub(crate) fn hear_late_claim(&mut self, receiver: usize, asker: usize) {
-        let tag = Some(self.generation(asker).tag());
+        let tag = self.generation(asker).tag();
         self.deliver_claim(receiver, Claim { tag, is_complete: true, has_member_key: true });
     }
 

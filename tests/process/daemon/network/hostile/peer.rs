@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::mem;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -14,11 +15,14 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::Builder;
 
-use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_network::tls::{self, Keys, PinnedKeys};
+use quorate_protocol::durable::Document;
 use quorate_protocol::message::Message;
 use quorate_protocol::types::NodeId;
-use quorate_wire::codec::decode;
-use quorate_wire::frame::{Class, Frames};
+use quorate_wire::codec::{decode, document_of};
+use quorate_wire::delta::DeltaBase;
+use quorate_wire::frame::{Class, Frame, Frames};
+use quorate_wire::patch;
 use rustls::{ClientConfig, ServerConfig, ServerConnection, StreamOwned};
 
 use super::correct_replies::{Actor, parse_config};
@@ -320,6 +324,8 @@ fn forward_messages(
     io::Write::write_all(&mut stream, &framed(Class::Hello, &actor.hello().encode()))?;
 
     let mut frames = Frames::default();
+    let patch_base = Some(actor.document.clone());
+    let mut decoder = MessageDecoder { patch_base, ..MessageDecoder::default() };
     // The daemon's name, which is known once its hello has arrived.
     let mut from = None;
     loop {
@@ -332,9 +338,54 @@ fn forward_messages(
             continue;
         }
 
-        let from: &NodeId = from.as_ref().expect("a hello comes first");
-        let message = decode(&frame.payload, &parse_config).expect("the daemon speaks properly");
+        // A session for monitoring requests has no hello. The peer does not serve those.
+        let Some(from) = &from else { return stream.sock.shutdown(Shutdown::Both) };
+        let Some(message) = decoder.decode(&frame) else { continue };
         let sent = commands.send(Command::Received(from.clone(), message));
         sent.map_err(|_| io::Error::other("the test is over"))?;
+    }
+}
+
+/// Turns the frames of one session into messages. A daemon encodes most messages as a difference
+/// from an earlier one.
+#[derive(Default)]
+struct MessageDecoder {
+    delta_base: DeltaBase,
+    /// The parts of a patch that have arrived so far.
+    parts: Vec<u8>,
+    /// The last cluster.yaml of the session. At first, it is the one in the node's state, which the
+    /// node's real daemon may have announced.
+    patch_base: Option<Document>,
+}
+
+impl MessageDecoder {
+    /// Returns the message that `frame` completes, if any.
+    fn decode(&mut self, frame: &Frame) -> Option<Message> {
+        let encoded = match frame.class {
+            Class::Message | Class::Document => frame.payload.clone(),
+            Class::Delta => {
+                return Some(self.delta_base.decode(&frame.payload).expect("the delta is sound"));
+            }
+            Class::Part => {
+                self.parts.extend(&frame.payload);
+                return None;
+            }
+            Class::LastPart => {
+                self.parts.extend(&frame.payload);
+                let patched = patch::apply(&mem::take(&mut self.parts), |_| self.patch_base.take());
+                patched.expect("the patch is sound")
+            }
+            Class::Progress | Class::Holdings | Class::Findings => return None,
+            Class::Hello | Class::Join | Class::Welcome | Class::Callback => {
+                panic!("the daemon has sent {:?} among its messages", frame.class)
+            }
+        };
+
+        let message = decode(&encoded, &parse_config).expect("the daemon speaks properly");
+        self.delta_base.note(&message);
+        if let Some(document) = document_of(&message) {
+            self.patch_base = Some(document.clone());
+        }
+        Some(message)
     }
 }
