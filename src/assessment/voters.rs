@@ -6,7 +6,7 @@ use quorate_wire::codes::Code;
 use quorate_wire::control::{PeerReport, StatusReport};
 use quorate_wire::findings::{Finding, Weight, first_clause};
 
-use super::{Assessment};
+use super::Assessment;
 
 /// The time, in milliseconds, after which an unfinished disk write counts as stalled.
 const WRITE_STALLED_MS: u64 = 5_000;

@@ -9,10 +9,6 @@
 //! | `nodes alpha` | `node list alpha` |
 //! | `node alpha` | `node show alpha` |
 //! | `node rm`, `nodes remove` | `node remove` |
-//!
-//! [`ALIASES`] lists the command names of earlier releases. They are tried before the rules above.
-//! For example, `check NAME --now` is the old form of `check test NAME`. The line `check list
-//! --now` matches that form, so it tests a check named `list`.
 
 use std::ffi::OsString;
 
@@ -41,71 +37,6 @@ pub const RULES: &str = "A noun alone, or its plural, means `list`: `quorate nod
                          mean `show`: `quorate node alpha`. `ls` and `status` also mean `list`, and `rm`\n\
                          and `delete` mean `remove`.";
 
-/// A name that an earlier release had for a command.
-#[derive(Debug)]
-pub struct Alias {
-    /// The old name, as the user types it.
-    pub name: &'static str,
-    /// The canonical name of the command.
-    pub command: &'static str,
-    /// Flags or operands that distinguish this alias from other commands with the same first word.
-    /// The alias applies only if the command line contains one of them. If the list is empty, the
-    /// name alone is enough.
-    selectors: &'static [&'static str],
-}
-
-/// The command names of earlier releases, which are still accepted as aliases. The first matching
-/// entry applies. Each of these commands takes at most one operand.
-pub static ALIASES: &[Alias] = &[
-    Alias { name: "check", command: "check test", selectors: &["--now"] },
-    Alias { name: "checks", command: "check list", selectors: &[] },
-    Alias { name: "jobs forget", command: "job forget", selectors: &[] },
-    Alias { name: "jobs", command: "job list", selectors: &[] },
-    Alias { name: "notify test", command: "contact test", selectors: &[] },
-    Alias {
-        name: "service",
-        command: "init-files",
-        selectors: &["systemd", "openrc", "runit", "run", "--root", "--binary"],
-    },
-];
-
-impl Alias {
-    /// Returns the command that this alias refers to, or `None` if this build does not include it.
-    pub fn spec(&self) -> Option<&'static CommandSpec> {
-        help::find(self.command)
-    }
-
-    /// Returns whether the command line `line` uses this alias. Two conditions must hold:
-    ///
-    /// - Apart from flags, the line consists of the alias's name and at most one operand.
-    /// - If the alias has `selectors`, the line contains one of them as a flag or as the operand.
-    fn matches(&self, line: &Outline) -> bool {
-        let name: Vec<String> = self.name.split(' ').map(str::to_owned).collect();
-        let Some(operands) = line.words.strip_prefix(&name[..]) else { return false };
-
-        let mut given = operands.iter().chain(&line.flags);
-        let has_selector = given.any(|word| self.selectors.contains(&word.as_str()));
-        operands.len() <= 1 && (self.selectors.is_empty() || has_selector)
-    }
-}
-
-/// Returns the old command names that this build supports, each with a description for the help.
-pub fn described() -> Vec<(&'static str, String)> {
-    let describe = |alias: &Alias| {
-        let condition = match alias.selectors {
-            [] => String::new(),
-            [only] => format!("with {only}: "),
-            [first, ..] => format!("with an argument such as {first}: "),
-        };
-        (alias.name, format!("{condition}the same as {}", alias.command))
-    };
-
-    let aliases = ALIASES.iter().filter(|alias| alias.spec().is_some()).map(describe);
-    // Add `services` by hand. It is not in `ALIASES`, because the general rule for plurals already
-    // resolves it to `service list`.
-    aliases.chain([("services", "the same as service list".to_owned())]).collect()
-}
-
 /// The command or command group that the first words of a command line refer to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommandName {
@@ -123,10 +54,6 @@ pub fn resolve(arguments: &[OsString]) -> Option<CommandName> {
     let line = Outline::of(arguments);
     let (first, rest) = line.words.split_first()?;
     let named = |name: &str, words| Some(CommandName { name: name.to_owned(), words });
-
-    if let Some(alias) = ALIASES.iter().find(|alias| alias.matches(&line)) {
-        return named(alias.command, alias.name.split(' ').count());
-    }
 
     let group = singular(first);
     if let Some(name) = rest.first().and_then(|verb| subcommand(group, verb)) {
@@ -149,13 +76,6 @@ pub fn resolve(arguments: &[OsString]) -> Option<CommandName> {
         // An unknown subcommand of a group. Both words are returned for the error message.
         [verb, ..] if is_noun || help::find_group(group).is_some() => {
             named(&format!("{group} {verb}"), 2)
-        }
-        // The line is `WORD --help`, and WORD is not a command group. If an alias begins with WORD,
-        // show the help of the command that it stands for. For example, `notify test` is an alias
-        // of `contact test`, so `notify --help` shows the help of `contact test`.
-        [] if wants_help && help::find_group(group).is_none() => {
-            let alias = ALIASES.iter().find(|alias| first_word(alias.name) == first);
-            named(alias.map_or(group, |alias| alias.command), 1)
         }
         // The word is a one-word command, the name of a group, or unknown.
         _ => named(first, 1),
@@ -232,7 +152,6 @@ impl Outline {
     fn possible_flags(&self) -> impl Iterator<Item = &'static Flag> {
         let first = self.words.first().map_or("", String::as_str);
         let own = commands::all().filter(move |spec| first_word(spec.name) == singular(first));
-        let aliases = ALIASES.iter().filter(move |alias| first_word(alias.name) == first);
-        own.chain(aliases.filter_map(Alias::spec)).flat_map(|spec| spec.flags).chain(GLOBAL_FLAGS)
+        own.flat_map(|spec| spec.flags).chain(GLOBAL_FLAGS)
     }
 }

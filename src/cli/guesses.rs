@@ -46,6 +46,10 @@ pub static GUESSES: &[Guess] = &[
          To restart the programs of a service: quorate service restart NAME\n\
          After you have edited a service file: {reload}",
     ),
+    guess(
+        "service systemd|openrc|runit",
+        "To write the files for an init system: quorate init-files",
+    ),
     guess("reload, config reload", "To reload the daemon: {reload}"),
     guess(
         "serve --secret|--initial-cluster-token|--encrypt|-encrypt",
@@ -250,7 +254,7 @@ pub static GUESSES: &[Guess] = &[
         "monitor|monitors|probe|probes",
         "To watch something: quorate check add NAME http=URL\nFor the results: quorate check list",
     ),
-    guess("check run|now|probe", "To probe at once: quorate check test NAME"),
+    guess("check run|now|probe, check --now", "To probe at once: quorate check test NAME"),
     guess(
         "check disable|enable|stop|start",
         "To stop and start probing: quorate check pause|resume NAME",
@@ -268,8 +272,9 @@ pub static GUESSES: &[Guess] = &[
         "To stop the reminders of an outage: quorate ack NAME",
     ),
     guess("test-alert, alert|alerts test", "To send a test message: quorate contact test NAME"),
+    guess("notify|alert test", "To send a test message: quorate contact test NAME"),
     guess(
-        "alert|alerts|incident|outages|notification|notifications|channel|channels, notify add",
+        "alert|alerts|incident|outages|notification|notifications|notify|channel|channels",
         "For outages: quorate incidents\nTo receive alerts: quorate contact add NAME ntfy=URL --default",
     ),
     guess("heartbeat", "To report that a job has run: quorate beat NAME"),

@@ -3,7 +3,7 @@
 use quorate_settings::extension::{self, NEEDS_FULL_BUILD};
 use quorate_settings::suggest::nearest;
 
-use crate::alias::{self, ALIASES, Alias};
+use crate::alias;
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group};
 
@@ -45,14 +45,9 @@ pub(super) fn full_build_refusal(name: &str) -> Option<String> {
     Some(format!("`quorate {command}` {NEEDS_FULL_BUILD}"))
 }
 
-/// Returns the command or group that the user probably meant by the unknown `name`. If `name`
-/// resembles only an alias, returns the command that the alias stands for.
+/// Returns the command or group that the user probably meant by the unknown `name`.
 pub(super) fn nearest_name(name: &str) -> Option<&'static str> {
-    nearest(name, shown_names()).or_else(|| {
-        let alias_name = nearest(name, ALIASES.iter().map(|alias| alias.name))?;
-        let alias = ALIASES.iter().find(|alias| alias.name == alias_name)?;
-        Some(alias.spec()?.name)
-    })
+    nearest(name, shown_names())
 }
 
 /// Returns the help page of the command or group called `name`.
@@ -197,12 +192,7 @@ pub fn full_overview() -> String {
         text.push_str(&section(title, specs.map(summary_line)));
     }
 
-    text.push_str("\nOther names\n");
-    for (name, meaning) in alias::described() {
-        text.push_str(&overview_line(name, &meaning));
-    }
-
-    framed(&format!("{text}\n{}\n", alias::RULES))
+    framed(&format!("{text}\nOther names\n{}\n", alias::RULES))
 }
 
 /// Formats a section of the overview. Returns an empty string if this build has none of the
@@ -292,16 +282,6 @@ fn group_page(group: &Group) -> String {
     }
 
     text.push_str(&format!("\nFor details, run quorate {} COMMAND --help.\n", group.name));
-    // A group's name may also be an alias of a command. Describe that command as well.
-    for spec in ALIASES.iter().filter(|alias| alias.name == group.name).filter_map(Alias::spec) {
-        text.push_str(&format!(
-            "\n`quorate {}` is also the older name of `quorate {}`:\n{}\n{}",
-            group.name,
-            spec.name,
-            spec.usage(),
-            flags_and_exits(spec)
-        ));
-    }
     text
 }
 

@@ -66,9 +66,6 @@ fn commands(text: &mut String, is_daemon: bool) {
 
     if !is_daemon {
         text.push_str(&format!(".SH OTHER NAMES\n{}\n", escape(alias::RULES)));
-        for (name, meaning) in alias::described() {
-            text.push_str(&format!(".TP\n\\fB{name}\\fR\n{}\n", escape(&meaning)));
-        }
     }
 
     text.push_str(".SH GLOBAL FLAGS\n");

@@ -240,12 +240,8 @@ fn one_full_node_with_two_small_witnesses_reports_an_outage_and_the_recovery() {
 
     // `Shop` is a stub web site with a check named `läden`. Only alpha can probe it.
     let shop = Shop::watched_by(cluster.node("alpha"));
-    let probed: Value = cluster
-        .node("alpha")
-        .ask(&["check", "läden", "--now", "--json"])
-        .printed()
-        .parse()
-        .unwrap();
+    let probed: Value =
+        cluster.node("alpha").ask(&["check", "test", "läden", "--json"]).printed().parse().unwrap();
     assert_eq!(probed["probes"].as_array().unwrap().len(), 1, "{probed}");
 
     shop.set_down(true);

@@ -34,7 +34,7 @@ fn parse_row(line: &str) -> Option<(Vec<String>, String)> {
 }
 
 /// Returns the canonical form of the command line `words`. An alias is replaced by the command's
-/// regular name, and `--now` is dropped. A `show` command, such as `node show`, becomes the
+/// regular name. A `show` command, such as `node show`, becomes the
 /// matching `list` command, because both print the same JSON.
 pub(crate) fn regular(words: &[&str]) -> Vec<String> {
     use quorate_cli::alias::{NOUNS, resolve};
@@ -48,7 +48,7 @@ pub(crate) fn regular(words: &[&str]) -> Vec<String> {
         _ => name.clone(),
     };
 
-    let rest = words[name_len..].iter().copied().filter(|word| *word != "--now");
+    let rest = words[name_len..].iter().copied();
     name.split_whitespace().chain(rest).map(str::to_owned).collect()
 }
 

@@ -40,7 +40,7 @@ impl Shop {
             format!("checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
         });
 
-        let probed = node.ask(&["check", "läden", "--now", "--json"]).stdout;
+        let probed = node.ask(&["check", "test", "läden", "--json"]).stdout;
         let probed: Value = serde_json::from_str(&probed).unwrap();
         let probes = probed["probes"].as_array().unwrap();
         let successful = probes.iter().filter(|probe| probe["outcome"] == "up").count();

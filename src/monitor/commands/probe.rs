@@ -47,7 +47,7 @@ const POLL_EVERY: Duration = Duration::from_millis(2);
 
 pub(crate) const TEST: CommandSpec = CommandSpec {
     operand: Operand::One("FILE|CHECK"),
-    flags: &[switch("now", "required only in the older form `check CHECK --now`"), JSON],
+    flags: &[JSON],
     about: "Probes a check of the cluster once, from all nodes of that check. With FILE,\n\
             probes every check in the file, which is a whole cluster.yaml or only checks.\n\
             `-` is standard input. If a node's result for a saved check differs from\n\

@@ -143,7 +143,6 @@ fn an_incomplete_or_contradictory_command_is_a_usage_error() {
         "usage/monitoring",
         lines.map(|line| (line, command_name(line).unwrap_err())),
     );
-    assert_eq!(command_name("check --now add"), Ok("check test"));
 }
 
 #[test]

@@ -143,7 +143,7 @@ fn a_target_that_exists_on_one_node_gets_a_suggestion_to_probe_only_there() {
 
     assert_eq!(suggestion_of(&add), command);
     assert_eq!(suggestion_of("check set Al's~app on=alpha"), None);
-    ask(node, "check Al's~app --now").printed();
+    ask(node, "check test Al's~app").printed();
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn doctor_and_config_check_report_why_a_node_cannot_probe_or_alert() {
     fs::create_dir_all(secret.parent().unwrap()).unwrap();
     let as_powershell_does = "\u{feff}s3cr3t\r\n".encode_utf16().flat_map(u16::to_le_bytes);
     fs::write(&secret, Vec::from_iter(as_powershell_does)).unwrap();
-    ask(node, "notify test hook").printed();
+    ask(node, "contact test hook").printed();
     assert_ne!(site.received(&["Bearer s3cr3t\r\n"]), 0);
     assert_eq!(finding(node, "secret-missing"), None);
     eventually("the contact works", || finding(node, "contact-broken").is_none().then_some(()));
@@ -293,7 +293,7 @@ fn a_check_is_probed_when_it_is_saved_and_keeps_its_other_keys_when_one_changes(
     assert_has(&ask(node, "show").printed(), &["was: Shop"]);
 
     // Names of checks and groups are matched regardless of case.
-    for line in ["checks store", "check store --now", "silence --group WEB --for 1h"] {
+    for line in ["checks store", "check test store", "silence --group WEB --for 1h"] {
         ask(node, line).printed();
     }
 

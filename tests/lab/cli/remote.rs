@@ -216,7 +216,7 @@ fn only_an_administrator_receives_secrets_and_edits_by_others_preserve_them() {
     fs::write(&file, changed).unwrap();
     let path = file.display();
     for line in
-        [&format!("apply {path}"), &format!("check {path} --now"), "edit", "check add b beat=1h"]
+        [&format!("apply {path}"), &format!("check test {path}"), "edit", "check add b beat=1h"]
     {
         operator.ask("alpha", line).refused(77, &["the permission admin"]);
     }
@@ -269,7 +269,7 @@ fn only_an_administrator_chooses_what_the_nodes_probe() {
     operator.ask("alpha", &import).refused(77, &["admin"]);
     admin.ask("alpha", &import).refused(0, &["all are up", "adds 1 check"]);
 
-    for line in ["check own --now", "silence own --for 1h"] {
+    for line in ["check test own", "silence own --for 1h"] {
         operator.await_code("alpha", line, 0);
         reader.ask("alpha", line).refused(77, &["permission operate"]);
     }

@@ -167,7 +167,7 @@ fn a_failed_test_notification_produces_a_finding() {
     node.ask(&["contact", "add", "ops", &format!("webhook=http://{}/", unused_address())])
         .printed();
 
-    assert_eq!(node.ask(&["notify", "test", "ops"]).code, 1);
+    assert_eq!(node.ask(&["contact", "test", "ops"]).code, 1);
     await_cause(node, "contact-broken on alpha");
 }
 

@@ -143,10 +143,10 @@ fn service_files_and_help_texts_use_the_paths_of_the_running_installation() {
 
     // A generated service file contains the path of the binary that generated it, which here is
     // below /tmp. A systemd unit could not start that binary, because its sandbox hides /tmp. So
-    // `service systemd` must print a warning.
-    let files = ask("service openrc").printed();
+    // `init-files systemd` must print a warning.
+    let files = ask("init-files openrc").printed();
     assert!(files.contains(&format!("\"{program}\"")) && !files.contains("/usr/local"), "{files}");
-    ask("service systemd").refused(0, &[&format!("hides {program}"), "contrib/install"]);
+    ask("init-files systemd").refused(0, &[&format!("hides {program}"), "contrib/install"]);
     init_files(&["openrc"]).refused(0, &["/usr/local/bin/quorate", "not this program"]);
 
     // Help texts point to the manual that is installed next to the program.

@@ -1,10 +1,10 @@
-//! Tests of alternative spellings of commands: aliases, older forms, and the advice for commands
+//! Tests of alternative spellings of commands: aliases, and the advice for commands
 //! that users guess but that do not exist. The last two tests cover masked secrets in service
 //! files.
 
 use std::ffi::OsString;
 
-use quorate_cli::alias::{self, ALIASES, NOUNS};
+use quorate_cli::alias::{self, NOUNS};
 use quorate_cli::daemon_init::DaemonInit;
 use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
@@ -40,35 +40,6 @@ fn every_noun_has_list_and_show_commands_that_accept_json_and_host_flags() {
         // `job` has no `remove` command. Its counterpart is `job forget`.
         if noun != "job" {
             assert_means(&format!("{noun} rm web"), &format!("{noun} remove"), &["web"]);
-        }
-    }
-}
-
-#[test]
-fn an_older_form_keeps_its_meaning_even_if_the_operand_is_named_like_a_verb() {
-    for name in ["shop", "list", "show", "test", "set", "add", "rm", "status"] {
-        assert_means(&format!("check {name} --now"), "check test", &[name]);
-        assert_means(&format!("check --now {name}"), "check test", &[name]);
-        assert_means(&format!("check test {name} --now"), "check test", &[name]);
-        assert_means(&format!("checks --rehearse down {name}"), "check list", &[name]);
-        assert_means(&format!("jobs {name}"), "job list", &[name]);
-        assert_means(&format!("jobs forget {name}"), "job forget", &[name]);
-        assert_means(&format!("notify test {name}"), "contact test", &[name]);
-    }
-
-    for init in ["systemd", "openrc", "runit", "run"] {
-        assert_means(&format!("service {init}"), "init-files", &[init]);
-        assert_means(&format!("service --root list {init}"), "init-files", &[init]);
-        assert_means(&format!("service show {init}"), "service show", &[init]);
-    }
-}
-
-#[test]
-fn an_older_name_is_listed_and_has_the_help_of_its_command() {
-    for alias in ALIASES {
-        assert!(help::full_overview().contains(&format!("\n  {}  ", alias.name)), "{alias:?}");
-        for line in [format!("help {}", alias.name), format!("{} -h", alias.name)] {
-            assert!(output(&line).contains(&alias.spec().unwrap().usage()), "{line}");
         }
     }
 }

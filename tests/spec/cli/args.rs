@@ -180,7 +180,8 @@ fn only_the_daemon_and_its_setup_never_use_the_paths_of_another_node() {
 
 #[test]
 fn a_command_that_acts_on_this_machine_rejects_the_host_flag() {
-    let local = ["set-position 1", "run ls", "version", "service runit", "config check", "serve"];
+    let local =
+        ["set-position 1", "run ls", "version", "init-files runit", "config check", "serve"];
     let local = local.map(|line| format!("--host alpha {line}"));
     assert_usage_errors("usage/host", &local.each_ref().map(String::as_str));
 

@@ -134,8 +134,7 @@ fn page() -> String {
     page += &format!("\n## Flags of every command\n{}", flag_table(GLOBAL_FLAGS));
     page += &format!("\n## Flags of many commands\n\n{}\n", prose(ABOUT_SHARED_FLAGS));
     page += &flag_table(SHARED_FLAGS);
-    page += &format!("\n## Other names\n\n{}\n\n| name | meaning |\n|---|---|\n", alias::RULES);
-    page.extend(alias::described().iter().map(|(name, means)| format!("| `{name}` | {means} |\n")));
+    page += &format!("\n## Other names\n\n{}\n", alias::RULES);
 
     for (group, title) in GROUP_TITLES {
         page += &format!("\n## {title}\n");

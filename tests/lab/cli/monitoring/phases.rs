@@ -31,14 +31,14 @@ pub(super) fn without_checks(node: &Node) {
     for line in ["checks shop", "beat shop", "ack shop", "checks shop --rehearse up"] {
         ask(node, line).refused(1, &["`shop`", "check"]);
     }
-    ask(node, "notify test ops").refused(1, &["quorate contact add"]);
-    ask(node, "check shop --now").refused(66, &["no such file", "no check `shop`"]);
+    ask(node, "contact test ops").refused(1, &["quorate contact add"]);
+    ask(node, "check test shop").refused(66, &["no such file", "no check `shop`"]);
 }
 
-/// Verifies that `check FILE --now` probes the checks in a file without saving them.
+/// Verifies that `check test FILE` probes the checks in a file without saving them.
 pub(super) fn probing_files(node: &Node, site: &StubSite) {
     let before = ask(node, "show").printed();
-    let probed = |text: &str| ask(node, &format!("check {} --now", file(node, text)));
+    let probed = |text: &str| ask(node, &format!("check test {}", file(node, text)));
     let list =
         format!("- {{name: web, http: 'http://{}'}}\n- {{name: job, beat: 1h}}\n", site.address);
 
@@ -86,17 +86,17 @@ pub(super) fn adding(node: &Node, site: &StubSite) {
     awaited(node, "shop", "up_at", &json!(["alpha", "bravo", "charlie"]));
     awaited(node, "shop", "uptime_24h_ppm", &json!(1_000_000));
     assert_has(&ask(node, "checks").printed(), &["1 unknown, 1 up;", "3/3 up", "no beat yet"]);
-    assert_eq!(report(node, "check shop --now")["probes"][2]["outcome"], "up");
+    assert_eq!(report(node, "check test shop")["probes"][2]["outcome"], "up");
 
-    // `check FILE --now` also works on the output of `quorate show`, in which the secrets are
+    // `check test FILE` also works on the output of `quorate show`, in which the secrets are
     // replaced by placeholders.
     let masked = file(node, &ask(node, "show").printed());
-    assert_has(&ask(node, &format!("check {masked} --now")).printed(), &["charlie up"]);
+    assert_has(&ask(node, &format!("check test {masked}")).printed(), &["charlie up"]);
 
     // The names of checks and contacts are used for suggestions and for shell completion.
     ask(node, "silence shpo --end").refused(1, &["did you mean `shop`?"]);
     let socket = node.socket().display().to_string();
-    for (line, word) in [("beat nightly\\ b", "nightly\\ backup"), ("notify test ", "hook")] {
+    for (line, word) in [("beat nightly\\ b", "nightly\\ backup"), ("contact test ", "hook")] {
         assert_eq!(in_bash(&format!("quorate --socket {socket} {line}")), [word.to_owned()].into());
     }
 
@@ -108,7 +108,7 @@ pub(super) fn adding(node: &Node, site: &StubSite) {
 /// Verifies that test messages and simulated alerts (`--rehearse`) are delivered, and open no
 /// incident.
 pub(super) fn test_messages(node: &Node, site: &StubSite) {
-    assert_eq!(report(node, "notify test hook")["outcome"], "done");
+    assert_eq!(report(node, "contact test hook")["outcome"], "done");
     assert_eq!(site.received(&["POST /hook", "s3cr3t", "test"]), 1);
 
     ask(node, &format!("contact add bad webhook=http://{}/refuse --default", site.address))

@@ -75,7 +75,7 @@ fn a_node_that_was_down_while_an_operator_existed_knows_that_the_key_was_revoked
     // Add and remove the operator anna while charlie is down. In between, save the cluster.yaml
     // that contains her key as `text`.
     cluster.stop("charlie");
-    on_alpha(&mut cluster, "operator add anna --force");
+    on_alpha(&mut cluster, "operator add anna");
     let text = body(&mut cluster, "alpha");
     on_alpha(&mut cluster, "operator remove anna");
 

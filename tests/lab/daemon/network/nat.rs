@@ -268,7 +268,7 @@ fn reports_and_requests_of_monitoring_cross_a_nat_in_both_directions() {
     assert_eq!(sent, "closed\n");
 
     for name in ["alpha", "charlie"] {
-        let results = cluster.node(name).ask(&["check", "--now", "open"]).printed();
+        let results = cluster.node(name).ask(&["check", "test", "open"]).printed();
         assert!(
             ["alpha", "bravo", "charlie"].iter().all(|node| results.contains(node)),
             "{results}"

@@ -59,7 +59,7 @@ fn nagios_plugins_run_without_privileges_and_their_exit_codes_decide() {
     for (keys, outcome, reason) in CASES {
         let keys = keys.replace('@', PLUGINS);
         fs::write(&file, format!("{document}checks: [{{name: it, command: [{keys}}}]\n")).unwrap();
-        let ran = node.ask(&["check", file.to_str().unwrap(), "--now", "--json"]);
+        let ran = node.ask(&["check", "test", file.to_str().unwrap(), "--json"]);
         let probe = &serde_json::from_str::<Value>(&ran.stdout).expect(&ran.stderr)["probes"][0];
 
         assert_eq!(probe["outcome"], outcome, "{keys}: {probe}");

@@ -255,7 +255,7 @@ fn a_timeout_while_the_node_is_frozen_is_an_error() {
     });
 
     fs::write(&file, format!("- {{name: a, http: 'http://{at}', timeout: 1s}}")).unwrap();
-    let printed = node.ask(&["check", file.to_str().unwrap(), "--now", "--json"]).stdout;
+    let printed = node.ask(&["check", "test", file.to_str().unwrap(), "--json"]).stdout;
     let report: serde_json::Value = serde_json::from_str(&printed).unwrap();
     assert!(report["probes"][0]["outcome"] == "error" && printed.contains("paused"), "{report}");
 }

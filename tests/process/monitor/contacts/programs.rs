@@ -109,7 +109,7 @@ fn a_command_contact_gets_the_notice_only_if_node_yaml_allows_the_command() {
     fs::write(&file, node.ask(&["show"]).printed() + &contacts.replace("OUT", &out)).unwrap();
     node.ask(&["apply", &file]).printed();
 
-    let test = |name| node.ask(&["notify", "test", name]);
+    let test = |name| node.ask(&["contact", "test", name]);
     eventually("the command that is not allowed is refused", || {
         test("other").stderr.contains("checks.commands").then_some(())
     });
@@ -129,7 +129,7 @@ fn a_command_contact_gets_the_notice_only_if_node_yaml_allows_the_command() {
     "http://h/x?token=canary1", "postgres://u:canar2@db", PGPASSWORD=canar3,
     -H, "Authorization: Bearer canar4"]"#;
     fs::write(&file, check).unwrap();
-    let probed = node.ask(&["check", &file, "--now"]).stdout;
+    let probed = node.ask(&["check", "test", &file]).stdout;
     assert!(probed.contains("token=<secret>") && !probed.contains("canar"), "{probed}");
 
     assert_has(&test("hanging").stderr, &["timeout"]);

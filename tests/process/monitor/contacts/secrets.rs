@@ -228,7 +228,7 @@ fn every_node_logs_a_manual_probe_that_reads_a_secret_file() {
     let draft = "- {name: draft, http: URL/in, body: {file: /nowhere/token}}\n\
                  - {name: harmless, http: URL/in}";
     fs::write(&file, target.at(draft)).unwrap();
-    cluster.nodes[0].ask(&["check", file.to_str().unwrap(), "--now"]);
+    cluster.nodes[0].ask(&["check", "test", file.to_str().unwrap()]);
 
     let expected =
         target.at("requests a probe of draft at URL/in, which reads [\"/nowhere/token\"]");
@@ -315,7 +315,7 @@ fn applying_masked_text_keeps_the_secrets_and_an_old_revision_restores_its_own()
     // Probe the checks in `applied.yaml`, the masked file that was just applied. The status 400
     // shows that a request has reached the test server, which rejects everything.
     let file = fixture.cluster.place().join("applied.yaml");
-    assert_has(&fixture.ask(&["check", file.to_str().unwrap(), "--now"]).stdout, &["400"]);
+    assert_has(&fixture.ask(&["check", "test", file.to_str().unwrap()]).stdout, &["400"]);
 
     // A mask still resolves after its contact is renamed or its URL is edited.
     let renamed = |text: &str| text.replace("name: c,", "name: games,").replace("page=1", "page=2");
@@ -380,12 +380,12 @@ fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
     // The server rejects every test message, and quotes it. `ask` asserts for each command that its
     // output has no secret.
     for contact in ["hook", "chat", "c", "d", "e", "f", "g", "h", "i", "j"] {
-        assert_has(&fixture.ask(&["notify", "test", contact]).stderr, &["400"]);
+        assert_has(&fixture.ask(&["contact", "test", contact]).stderr, &["400"]);
     }
 
     let lines = "show, show --revision 2, status, doctor, events, history, history --documents -p, \
-                 checks, checks shop, checks api, checks job, checks sql, check api --now, \
-                 checks sh, checks commas, check sh --now, check commas --now, \
+                 checks, checks shop, checks api, checks job, checks sql, check test api, \
+                 checks sh, checks commas, check test sh, check test commas, \
                  incidents";
     for line in lines.split(", ") {
         let args: Vec<_> = line.split(' ').collect();
