@@ -141,7 +141,7 @@ pub(super) const INIT_FILES: CommandSpec = CommandSpec {
             See install-reference.md.\n\n\
             With `run`, prints or writes an example of a systemd unit that runs your own\n\
             program on the master only. Copy that unit, and adapt the copy. For runit and\n\
-            OpenRC, see the examples in leader-election.md.",
+            OpenRC, see the examples in hooks.md.",
     exits: &[(73, "a file cannot be created"), OUTPUT_FAILED, (77, "permission denied below DIR")],
     examples: "quorate init-files systemd --root /\n\
                quorate init-files openrc  # only prints the files",
