@@ -16,8 +16,8 @@
 //!
 //! | part | file |
 //! |---|---|
-//! | the TCP listener, which receives the messages of peers | `src/node/network/listener.rs` |
-//! | the heartbeat sender, one thread for each peer | `src/node/network/outbound.rs` |
+//! | the TCP listener, which receives the messages of peers | `src/network/listener.rs` |
+//! | the heartbeat sender, one thread for each peer | `src/network/outbound.rs` |
 //! | the election loop, which acts when a deadline is due | `src/node/core/driver/election_loop.rs` |
 //! | the mutex, and the state machine behind it | `src/node/core/driver.rs`, `src/protocol/node/mod.rs` |
 //!
@@ -37,8 +37,13 @@
 //! | `health` | runs the probes that every build has: `command`, `tcp`, `process` and `unit` | `supervisor` |
 //! | `runner` | is the service runner, the process with root's rights: sets addresses, starts steps and units | `health`, `disk` |
 //! | `redis` | promotes, demotes and probes a Redis server, as the steps of its service | `health` |
-//! | `node` | is the daemon, and does what the protocol decides: network, state file, hooks, HTTP | `runner`, `assessment` |
-//! | `cli` | parses the command line, asks a daemon, and prints its answer | `node`, `redis` |
+//! | `storage` | reads and writes the state file, and monitors its disk | `wire`, `disk` |
+//! | `network` | connects the nodes over TLS, and carries their messages | `storage` |
+//! | `setup` | creates, joins and recovers a node while its daemon is not running | `network` |
+//! | `node` | is the daemon, and does what the protocol decides: leases, hooks, services, HTTP | `setup`, `runner`, `assessment` |
+//! | `client` | sends requests to the local daemon or to a remote node | `network` |
+//! | `run` | is the lease client, `quorate run` | `client`, `runner` |
+//! | `cli` | parses the command line, asks a daemon, and prints its answer | `node`, `run`, `redis` |
 //!
 //! The feature `full`, which is on by default, adds these crates:
 //!

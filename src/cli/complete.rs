@@ -8,6 +8,7 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use quorate_client::client;
 use quorate_settings::cluster::{self, ClusterDocument};
 use quorate_settings::extension::NameKind;
 use quorate_settings::hooks::HookName;
@@ -22,7 +23,7 @@ use quorate_wire::service_programs::ProgramSignal;
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group, set, wait};
-use crate::{alias, client, help};
+use crate::{alias, help};
 
 /// Timeout for requests to the daemon. It is short because the user is waiting at the prompt.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);

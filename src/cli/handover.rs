@@ -2,15 +2,15 @@
 
 use core::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT, Client, ClientError};
 use quorate_protocol::types::NodeId;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::codes::Code;
-use quorate_wire::control::{HandoverReport, Request, Response, StatusReport};
+use quorate_wire::control::{HandoverReport, Request, StatusReport};
 use quorate_wire::words::HandoverOutcome;
 
-use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
 use crate::terminal::console::Console;
 
 /// Ends the hold-off of `node`, which is the period after a step-down in which it does not run for
@@ -96,12 +96,6 @@ pub(crate) fn request_handover(
     }
 
     client.receive_as().map_err(failure)
-}
-
-impl Answer for HandoverReport {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Handover(report) = response { Some(report) } else { None }
-    }
 }
 
 /// Succeeds if the handover succeeded. Otherwise fails with the report's message and the matching

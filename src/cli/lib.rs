@@ -1,5 +1,5 @@
 //! The command line interface: parses the command line, sends requests to the daemon and prints its
-//! answers. Commands that write a node's files use the daemon's own modules to do so.
+//! answers. Commands that write a node's files use [`quorate_setup`] to do so.
 //!
 //! ```text
 //! words --parse--> Args --commands::FAMILY--> Action --client--> socket --> daemon
@@ -29,16 +29,12 @@ pub mod parse;
 pub mod help;
 mod man;
 mod complete;
-pub mod client;
-mod named_node;
 mod remote;
-pub mod trust;
 pub mod edit;
 mod handover;
 mod node_name;
 mod init_service;
 pub mod daemon_init;
-pub mod input;
 mod start;
 mod takeover;
 pub mod query;

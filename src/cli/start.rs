@@ -8,11 +8,12 @@ use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use quorate_node::setup::init::own_address;
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_protocol::status::CurrentRole;
 use quorate_settings::cluster::parse_agreed;
 use quorate_settings::names;
 use quorate_settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
+use quorate_setup::init::own_address;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::codes::Code;
@@ -20,7 +21,6 @@ use quorate_wire::control::StatusReport;
 use quorate_wire::findings::Finding;
 use quorate_wire::services::ServiceProblem;
 
-use crate::client::{self, ANSWER_LIMIT};
 use crate::daemon_init::{DaemonInit, OwnService};
 use crate::init_service::{self, DAEMON, InitService};
 use crate::terminal::console::{Console, Outcome};

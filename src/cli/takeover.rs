@@ -22,6 +22,7 @@ mod outcome;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::names;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
@@ -29,8 +30,6 @@ use quorate_wire::codes::Code;
 use quorate_wire::control::{HandoverReport, StatusReport};
 use quorate_wire::service_failure::ServiceFailure;
 use quorate_wire::services::{ServiceReport, ServiceState};
-
-use crate::client::{self, ANSWER_LIMIT};
 
 /// How long a service must keep running before it counts as up. The delay is needed because even a
 /// program that crashes at once is briefly reported as running.

@@ -4,10 +4,10 @@
 use core::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
-use quorate_cli::client;
 use quorate_cli::terminal::console::Outcome;
 use quorate_cli::terminal::screen::{self, Screen};
 use quorate_cli::terminal::style::Style;
+use quorate_client::client;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::TerminalSignal;

@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use quorate_cli::client::{self, Client, ClientError};
+use quorate_client::client::{self, Client, ClientError};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Failure;

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use quorate_cli::input::invalid;
+use quorate_client::input::invalid;
 use quorate_monitor::settings::fragment::Merged;
 use quorate_monitor::settings::{self, Monitoring};
 use quorate_settings::yaml;

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use quorate_cli::input;
 use quorate_cli::terminal::console::Console;
+use quorate_client::input;
 use quorate_system::failure::{Exit, Failure};
 
 use super::{kuma, sqlite};

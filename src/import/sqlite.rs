@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use quorate_cli::input;
+use quorate_client::input;
 use quorate_monitor::settings::escape::Syntax;
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::environment;

@@ -7,14 +7,12 @@
 //! The crate calls monitoring and the web interface only through [`extension`].
 //!
 //! Begin reading at [`serve`], which starts and stops everything. The election runs in
-//! [`network::listener`], in the heartbeat senders of [`network::outbound`], and in the election
-//! loop of [`core::driver`]. The driver holds the only mutex around the protocol's state.
+//! the listener and the heartbeat senders of [`quorate_network`], and in the election loop of
+//! [`core::driver`]. The driver holds the only mutex around the protocol's state.
 //!
 //! | folder | subject |
 //! |---|---|
 //! | `core` | the node's state behind the driver's lock, its clock checks, and the programs that run under its lease |
-//! | `network` | connections between nodes: heartbeats and all other messages |
-//! | `storage` | the state file, and the handling of failed or full disks |
 //! | `documents` | cluster.yaml as a file, its archive, and manual edits |
 //! | `membership` | edits that the daemon makes itself: joins, promotions, new addresses |
 //! | `workload` | `quorate run`: the lease of each program, and killing its remaining processes |
@@ -24,7 +22,6 @@
 //! | `control` | the unix socket, remote operators, the status, and the findings of this node |
 //! | `http` | `/master` for load balancers, `/metrics`, and the reports in JSON |
 //! | `events` | events: their lines in the log, their history, and subscriptions |
-//! | `setup` | commands that run without a daemon: `init`, `join`, `recover` |
 
 pub mod control;
 pub mod core;
@@ -34,17 +31,12 @@ pub mod extension;
 pub mod health;
 pub mod hooks;
 pub mod http;
-pub(crate) mod input_sink;
 pub mod membership;
-pub mod network;
 pub mod peer_requests;
-pub(crate) mod rate_limit;
 mod reload;
 pub mod sd_notify;
 pub mod serve;
 pub mod services;
-pub mod setup;
-pub mod storage;
 pub mod workload;
 
 #[cfg(test)]

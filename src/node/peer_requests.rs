@@ -10,6 +10,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
+use quorate_network::session::Session;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{NodeId, Position};
 use quorate_system::clock;
@@ -21,7 +22,6 @@ use serde::de::{self, DeserializeOwned, Visitor};
 use serde::{Deserializer, Serialize};
 
 use crate::core::driver::{Driver, Notice};
-use crate::network::session::Session;
 
 /// How long another node may take to answer a request. If the request runs a probe, the probe's own
 /// timeout is added.

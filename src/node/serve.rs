@@ -4,6 +4,8 @@
 //! `run` gives the order of the whole lifecycle. The module `startup` creates the components and
 //! their threads, and `shutdown` hands mastership over and stops them.
 
+mod first_start;
+mod gathering;
 mod startup;
 mod shutdown;
 mod empty_argument;
@@ -16,6 +18,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 use log::LevelFilter;
 use quorate_disk::state_dir::StateDir;
+use quorate_network::Network;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::Member;
 use quorate_runner::main_program::MainProgram;
@@ -24,6 +27,11 @@ use quorate_settings::main_service::MainDefinition;
 use quorate_settings::node::NodeSettings;
 use quorate_settings::node_file::{read_own_settings, read_settings};
 use quorate_settings::paths::Paths;
+use quorate_setup::serve_flags::ServeFlags;
+use quorate_setup::state_origin::has_state;
+use quorate_setup::{identity, load_state};
+use quorate_storage::disk_metadata::DiskMetadata;
+use quorate_storage::input_sink::InputSink;
 use quorate_supervisor::child_limits::{self, ChildLimits};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::logger as lines;
@@ -40,17 +48,11 @@ use crate::extension::ExtensionSpec;
 use crate::health::fitness::NodeHealth;
 use crate::hooks::config::{HookConfig, lock_file};
 use crate::hooks::start::PreparedHooks;
-use crate::input_sink::InputSink;
-use crate::network::Network;
 use crate::peer_requests::PeerRequests;
 use crate::reload::{is_json, level, reload};
 use crate::sd_notify::ServiceManager;
 use crate::services::Services;
 use crate::services::child::check_place_of_program;
-use crate::setup::serve_flags::ServeFlags;
-use crate::setup::state_origin::has_state;
-use crate::setup::{first_start, identity, load_state};
-use crate::storage::disk_metadata::DiskMetadata;
 use crate::workload::crashed_master::CrashedMaster;
 use crate::workload::hardware_watchdog::HardwareWatchdog;
 use crate::workload::leftovers;

@@ -85,9 +85,20 @@ fn repaired_line(line: &str) -> String {
         return "\n".to_owned();
     }
 
-    // A tab becomes two spaces, the width of the `- ` that starts a list item.
-    let indent = line[..line.len() - content.len()].replace('\t', "  ").replace(NO_BREAK, " ");
-    indent + &content.replace(":\u{a0}", ": ").replace("-\u{a0}", "- ")
+    for (index, line) in text.lines().enumerate() {
+        let content = line.trim_start_matches([' ', '-']);
+        let after_key = content.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
+        let rest = after_key.strip_prefix(':').unwrap_or(content);
+        if rest.starts_with(NO_BREAK) {
+            let column = line[..line.len() - rest.len()].chars().count() + 1;
+            return Err(ConfigError::new(file, "YAML does not treat a no-break space as a space")
+                .at(Location { line: index + 1, column })
+                .hint(
+                    "retype the spaces in this line; text from web pages often has such spaces",
+                ));
+        }
+    }
+    Ok(())
 }
 
 /// Decodes `bytes` as UTF-8 or UTF-16 and removes the byte-order mark. Line endings and whitespace

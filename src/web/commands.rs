@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use quorate_cli::args::Args;
-use quorate_cli::client::{self, ANSWER_LIMIT};
 use quorate_cli::command::CommandGroup::Nodes;
 use quorate_cli::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, UNREACHABLE, action, option, spec,
@@ -17,14 +16,15 @@ use quorate_cli::commands::{Capability, Group};
 use quorate_cli::edit::current::CurrentDocument;
 use quorate_cli::edit::propose::{conclude, edited};
 use quorate_cli::terminal::console::{Console, Format};
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::web::{PORT_DEFAULT, WebSettings};
-use quorate_node::setup::identity;
 use quorate_protocol::types::{Hash, NodeId};
 use quorate_settings::names;
 use quorate_settings::operators::{Operator, Permission};
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_setup::identity;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::Request;

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use quorate_cli::edit::propose::is_moved;
 use quorate_monitor::daemon::control::MonitorRequest;
-use quorate_node::setup::identity;
 use quorate_protocol::durable::Document;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
@@ -19,6 +18,7 @@ use quorate_settings::pending_members::{INVITE_TTL, Invite};
 use quorate_settings::review::{self, EditReview};
 use quorate_settings::yaml_edit::changes::{self, ChangeError};
 use quorate_settings::yaml_edit::{YamlEdit, YamlEditError};
+use quorate_setup::identity;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_wire::control::{EditReport, Request, Response};
 use quorate_wire::currency::CurrencyCheck;

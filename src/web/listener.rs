@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_monitor::settings::FullSections;
+use quorate_network::listen_sockets::ListenSockets;
 use quorate_node::control::Control;
 use quorate_node::core::driver::Notice;
 use quorate_node::http::HttpRouter;
 use quorate_node::http::event_loop::{EventLoop, Service};
-use quorate_node::network::listen_sockets::ListenSockets;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::durable::Document;
 use quorate_settings::address::Address;

@@ -10,12 +10,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
-use quorate_node::setup::identity;
 use quorate_protocol::durable::Document;
 use quorate_settings::cluster::{ClusterDocument, hash};
 use quorate_settings::operators::Operator;
 use quorate_settings::password::{HashScheme, PasswordHash};
 use quorate_settings::yaml_edit;
+use quorate_setup::identity;
 use quorate_system::clock::{self, pause};
 use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};

@@ -14,7 +14,7 @@
 //! changes, `password::upgrade` keeps the sessions valid.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
-use quorate_node::network::keys::{self, Keys};
+use quorate_network::keys::{self, Keys};
 use quorate_protocol::membership::ClusterConfig;
 use quorate_settings::cluster::hash;
 use quorate_settings::password::PasswordHash;

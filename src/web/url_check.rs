@@ -9,8 +9,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use quorate_monitor::settings::FullSections;
-use quorate_node::setup::inspect::resolve_with_timeout;
 use quorate_settings::address::Address;
+use quorate_setup::inspect::resolve_with_timeout;
 use quorate_wire::codes::Code;
 use quorate_wire::control::StatusReport;
 use quorate_wire::findings::Effect;

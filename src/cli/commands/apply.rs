@@ -10,6 +10,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_client::client;
+use quorate_client::input::{self, invalid};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::extension::refuse_fragment;
@@ -19,7 +21,6 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::EditReport;
 
 use crate::args::{Args, UsageError};
-use crate::client;
 use crate::command::CommandGroup::Control;
 use crate::command::{
     CommandSpec, EDITING, JSON, Operand, Parsed, REBASE, WAIT, action, option, spec, switch,
@@ -32,7 +33,6 @@ use crate::edit::readmission::without_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
 use crate::edit::review::{self, FORCE, Unattended};
 use crate::edit::run_plan::{self, StepCounter};
-use crate::input::{self, invalid};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use quorate_client::input::{config_failure, name_of, read};
 use quorate_runner::files;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::extension::{refuse_fragment, refuse_unread_changes};
@@ -24,7 +25,6 @@ use serde::Serialize;
 use crate::args::Args;
 use crate::command::CommandGroup::Configure;
 use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use crate::input::{config_failure, name_of, read};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::timing::{self, Budget, Preset};
 

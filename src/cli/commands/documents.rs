@@ -6,6 +6,8 @@
 
 use std::path::Path;
 
+use quorate_client::client::{self, ClientError, committed};
+use quorate_client::input::invalid;
 use quorate_settings::paths::Paths;
 use quorate_settings::{YamlText, masks};
 use quorate_system::failure::{Exit, Failure};
@@ -13,13 +15,11 @@ use quorate_wire::control::{DocumentReport, SCHEMA};
 use quorate_wire::document_archive::{Archive, RevisionReport};
 
 use crate::args::Args;
-use crate::client::{self, ClientError, committed};
 use crate::command::CommandGroup::Query;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Parsed, UNREACHABLE, action,
     option, spec,
 };
-use crate::input::invalid;
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 use crate::terminal::style::{Style, Tone};

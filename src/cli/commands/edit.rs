@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use quorate_client::input::{self, invalid};
 use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
@@ -29,7 +30,6 @@ use crate::edit::readmission::refuse_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
 use crate::edit::review;
 use crate::edit::run_plan::{self, StepCounter};
-use crate::input::{self, invalid};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 

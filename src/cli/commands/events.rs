@@ -4,6 +4,7 @@
 use core::time::Duration;
 use std::io::{self, IsTerminal};
 
+use quorate_client::client::{ANSWER_LIMIT, Answer, Awaited, Client, ClientError};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
@@ -11,7 +12,6 @@ use quorate_wire::control::{EventReport, Request, Response};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::args::Args;
-use crate::client::{ANSWER_LIMIT, Answer, Awaited, Client, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec, switch};
 use crate::query::render;

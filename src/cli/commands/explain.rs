@@ -2,6 +2,7 @@
 //! `quorate_wire::codes`. `quorate explain who` asks the daemon in which order the nodes would
 //! become master.
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::nearest;
 use quorate_system::failure::{Exit, Failure};
@@ -11,7 +12,6 @@ use quorate_wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Query;
 use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
 use crate::query::render::failback_lines;

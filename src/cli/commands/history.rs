@@ -6,15 +6,15 @@
 
 use std::io;
 
-use quorate_node::storage::state_file::last_write;
+use quorate_client::client::{ANSWER_LIMIT, Client, ClientError};
 use quorate_settings::paths::Paths;
+use quorate_storage::state_file::last_write;
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::{HistoryEnd, ReignReport, Request};
 use quorate_wire::history::{EventLog, FILE};
 
 use crate::args::Args;
-use crate::client::{ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{CommandSpec, Flag, JSON, Parsed, QUERYING, action, option, spec, switch};
 use crate::commands::documents::{self, Detail, daemon_or_files};

@@ -7,6 +7,8 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use quorate_client::client::{self, ANSWER_LIMIT, Client, ClientError};
+use quorate_client::input;
 use quorate_node::hooks::context::{HookContext, HookRole};
 use quorate_protocol::signal::killed_by;
 use quorate_protocol::status::CurrentRole;
@@ -23,10 +25,8 @@ use quorate_system::{sandbox, trusted_path};
 use quorate_wire::control::StatusReport;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::{Configure, Internal};
 use crate::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, spec, switch};
-use crate::input;
 use crate::terminal::console::{Console, Outcome};
 
 /// The example event that is passed to the `event` hook in a test.

@@ -6,12 +6,12 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use quorate_client::input::cannot_read;
 use quorate_settings::env_file;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::command::CommandGroup::Internal;
 use crate::command::{CommandSpec, Operand, action, spec};
-use crate::input::cannot_read;
 use crate::terminal::console::{Console, Outcome};
 
 pub(super) const INIT_ENVIRONMENT: CommandSpec = CommandSpec {

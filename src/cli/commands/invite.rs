@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_protocol::membership::{ClusterConfig, MemberRole};
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_settings::address::Address;
@@ -23,7 +24,6 @@ use quorate_wire::words::EditVerdict;
 use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::{Control, Run};
 use crate::command::{
     Access, CommandSpec, EDITING, Flag, JSON, Operand, Parsed, action, option, spec, switch,

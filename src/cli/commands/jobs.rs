@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
+use quorate_client::client::CHANGE_LIMIT;
+use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
 use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::signal;
 use quorate_protocol::text::one_line;
 use quorate_system::failure::Exit;
-use quorate_wire::control::{Request, Response};
+use quorate_wire::control::Request;
 use quorate_wire::jobs::{JobChange, JobRunReport, JobsReport};
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Run;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Operand, Parsed, UNREACHABLE,
@@ -22,9 +23,6 @@ use crate::terminal::console::Format;
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::table::TextTable;
 
-/// The timeout for a request to change the job records. The daemon has to forward such a request to
-/// the master.
-pub(super) const CHANGE_LIMIT: Duration = Duration::from_secs(30);
 /// How many runs of each job `quorate job list` shows if no job is named.
 const RUNS_SHOWN: usize = 3;
 
@@ -90,12 +88,6 @@ fn forget(args: &mut Args) -> Parsed {
             .map_err(ClientError::into_final)?;
         Ok(Exit::Done)
     })
-}
-
-impl Answer for JobsReport {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Jobs(report) = response { Some(report) } else { None }
-    }
 }
 
 /// Renders a table with the last `RUNS_SHOWN` runs of each job. If `is_detailed` is set, the table

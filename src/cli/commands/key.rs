@@ -3,13 +3,13 @@
 
 use core::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{KeyReport, Request, Response};
+use quorate_wire::control::{KeyReport, Request};
 use quorate_wire::words::RotationState;
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, Answer};
 use crate::command::CommandGroup::Nodes;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, option, spec,
@@ -89,12 +89,6 @@ fn rotate(args: &mut Args) -> Parsed {
         }
         Ok(Exit::Done)
     })
-}
-
-impl Answer for KeyReport {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Key(report) = response { Some(*report) } else { None }
-    }
 }
 
 /// Formats the output of `quorate key show`.

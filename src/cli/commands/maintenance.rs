@@ -10,10 +10,6 @@ use crate::command::{
 };
 use crate::edit::change::Change;
 
-/// Why a command finds no master and no running service during `maintenance on --stop`.
-pub(crate) const STOPPED_FOR_MAINTENANCE: &str =
-    "everything is stopped for maintenance, until quorate maintenance off";
-
 const FOR: Flag = option("for", "TIME", "how long; by default until it is removed");
 
 pub(super) const STANDBY: CommandSpec = CommandSpec {

@@ -4,13 +4,13 @@
 
 use core::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::{HandoverReport, Request};
 use quorate_wire::words::HandoverOutcome;
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::CommandGroup::Control;
 use crate::command::{
     Access, CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action,

@@ -1,6 +1,7 @@
 //! The `quorate node` commands, which list, add, change and remove the nodes in cluster.yaml. The
 //! list also shows each node's current state, as the daemon reports it.
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_settings::address::with_default_port;
 use quorate_settings::names;
@@ -13,7 +14,6 @@ use quorate_wire::control::{SCHEMA, StatusReport};
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Nodes;
 use crate::command::{
     CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, Parsed, WAIT, action, spec, switch,

@@ -6,7 +6,8 @@
 
 use std::{fs, io};
 
-use quorate_node::network::operator_client::new_key;
+use quorate_client::remote::read_key_file;
+use quorate_network::operator_client::new_key;
 use quorate_protocol::types::NodeId;
 use quorate_settings::names;
 use quorate_settings::operators::{Operator, Permission};
@@ -27,7 +28,6 @@ use crate::command::{
 use crate::edit::current::CurrentDocument;
 use crate::edit::propose::{conclude, edited};
 use crate::query::selection::{SELECTING, Selection};
-use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Format};
 
 pub(super) const ADD: CommandSpec = CommandSpec {

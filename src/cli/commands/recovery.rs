@@ -1,17 +1,17 @@
 //! The offline commands for recovering from a lost disk or a lost majority of voters. This module
-//! parses their arguments; `quorate_node::setup::recovery` implements them.
+//! parses their arguments; `quorate_setup::recovery` implements them.
 
 use std::path::PathBuf;
 
-use quorate_node::setup::init::conclude;
-use quorate_node::setup::recovery;
+use quorate_client::client::{ANSWER_LIMIT, Client, ClientError};
 use quorate_settings::extension;
 use quorate_settings::paths::ResolvedPath;
+use quorate_setup::init::conclude;
+use quorate_setup::recovery;
 use quorate_wire::backup::SAVE_UPTIME;
 use quorate_wire::control::Request;
 
 use crate::args::{Args, UsageError};
-use crate::client::{ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::Recovery;
 use crate::command::{CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 

@@ -26,6 +26,9 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use quorate_client::client::STOPPED_FOR_MAINTENANCE;
+use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
+use quorate_client::input;
 use quorate_protocol::text::one_line;
 use quorate_protocol::types::NodeId;
 use quorate_settings::main_service::NAME as MAIN;
@@ -33,20 +36,17 @@ use quorate_settings::paths::Paths;
 use quorate_settings::{names, service};
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{Request, Response, StatusReport};
+use quorate_wire::control::{Request, StatusReport};
 use quorate_wire::services::{FileAnswer, FileNames, FileQuery, ServiceRequest};
 
 use self::source::Source;
 use super::services::{self, FileBase, command_line, file_of, unchanged};
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Services;
 use crate::command::{
     CommandSpec, DRY_RUN, Flag, Operand, Parsed, UNREACHABLE, action, spec, switch,
 };
-use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::edit::rebase::ask_yes_or_no;
-use crate::input;
 use crate::terminal::console::{Console, Outcome};
 use crate::terminal::diff::{service_difference, unmasked_difference};
 
@@ -466,12 +466,6 @@ fn question_about(files: &[PulledFile]) -> String {
     };
     let list = files.iter().map(describe).collect::<Vec<_>>().join(", ");
     format!("Services run as root. Install {list} on this node?")
-}
-
-impl Answer for FileAnswer {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::ServiceFiles { files } = response { Some(files) } else { None }
-    }
 }
 
 /// Makes `message` safe to print by reducing it to one line of limited length. It may contain text

@@ -8,6 +8,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
+use quorate_client::input;
 use quorate_runner::trial::{StepResults, Trial, TrialResult};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service::{self, Service};
@@ -24,11 +26,9 @@ use super::services::{
     command_line, conflicts, examine, file_of, find, print_results, read, read_installed, trial,
 };
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Services;
 use crate::command::{CommandSpec, Operand, Parsed, action, spec, switch};
 use crate::handover::POLL_EVERY;
-use crate::input;
 use crate::takeover::WATCH_FOR;
 use crate::terminal::console::{Console, Outcome};
 

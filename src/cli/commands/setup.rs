@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_node::serve::{self, ServeOptions};
-use quorate_node::setup::init::{self, InitOptions};
-use quorate_node::setup::join::{self, JoinOptions};
-use quorate_node::setup::serve_flags::ServeFlags;
-use quorate_node::setup::{founder, recovery};
 use quorate_settings::address::Address;
 use quorate_settings::main_service::MainDefinition;
+use quorate_setup::init::{self, InitOptions};
+use quorate_setup::join::{self, JoinOptions};
+use quorate_setup::serve_flags::ServeFlags;
+use quorate_setup::{founder, recovery};
 use quorate_system::failure::Exit;
 use quorate_wire::token::TokenFrom;
 

@@ -2,6 +2,8 @@
 //!
 //! The yes/no queries exit with 0 only if the answer is certainly yes.
 
+use quorate_client::client::STOPPED_FOR_MAINTENANCE;
+use quorate_client::client::{self, ANSWER_LIMIT, Answer};
 use quorate_protocol::status::CurrentRole;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::Stopwatch;
@@ -10,12 +12,10 @@ use quorate_wire::control::{Request, Response, StatusReport};
 use quorate_wire::json::milliseconds;
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, Answer};
 use crate::command::CommandGroup::Query;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, spec, switch,
 };
-use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::query::watch::{self, Printable};
 
 pub(super) const STATUS: CommandSpec = CommandSpec {

@@ -6,6 +6,8 @@
 use core::time::Duration;
 
 use quorate_assessment::what_if;
+use quorate_client::client::STOPPED_FOR_MAINTENANCE;
+use quorate_client::client::{self, ANSWER_LIMIT, Client, ClientError};
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::NodeId;
 use quorate_settings::names;
@@ -17,10 +19,8 @@ use quorate_wire::control::{Request, Response, StatusReport};
 use quorate_wire::words::Vocabulary;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{Access, CommandSpec, DENIED, Flag, Parsed, action, option, spec};
-use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::commands::status::is_acting;
 use crate::terminal::console::Outcome;
 

@@ -14,6 +14,8 @@ mod impact;
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
+use quorate_client::input::invalid;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::types::NodeId;
 use quorate_settings::ConfigError;
@@ -30,7 +32,6 @@ use quorate_wire::words::EditVerdict;
 
 use self::impact::CheckedChange;
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::edit::current::CurrentDocument;
 use crate::edit::lock::EditLock;
@@ -38,7 +39,6 @@ use crate::edit::propose::{DECIDED_WITHIN, TRY_EVERY, conclude, is_moved, unchan
 use crate::edit::review::{self, Unattended};
 use crate::edit::{overrides, run_plan};
 use crate::handover::end_hold_off;
-use crate::input::invalid;
 use crate::node_name::in_other_case;
 use crate::terminal::console::{Console, Format};
 

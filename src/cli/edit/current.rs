@@ -1,13 +1,12 @@
 //! The committed cluster.yaml, as a command has fetched it.
 
+use quorate_client::client::committed;
+use quorate_client::input::invalid;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::unix_line_ends;
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::DocumentReport;
-
-use crate::client::committed;
-use crate::input::invalid;
 
 /// A revision of cluster.yaml, both as the daemon sent it and in parsed form. A command parses it
 /// once, and passes it on.

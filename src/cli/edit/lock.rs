@@ -11,12 +11,11 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use rustix::io::Errno;
-
-use crate::client::{self, ANSWER_LIMIT};
 
 /// Time between attempts to get the lock.
 const TRY_EVERY: Duration = Duration::from_millis(50);

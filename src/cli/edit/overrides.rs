@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
+use quorate_client::remote::read_key_file;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::status::Suspension;
 use quorate_protocol::types::NodeId;
@@ -16,8 +18,6 @@ use quorate_wire::control::StatusReport;
 use quorate_wire::words::Word;
 use rustix::process::getuid;
 
-use crate::client::{self, ANSWER_LIMIT};
-use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Outcome};
 
 /// The interval between status requests while waiting for everything to stop.

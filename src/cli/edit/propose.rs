@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT, Client, ClientError};
+use quorate_client::input::invalid;
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::YamlEdit;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::codes::Code;
-use quorate_wire::control::{DocumentReport, EditReport, Request, Response};
+use quorate_wire::control::{DocumentReport, EditReport, Request};
 use quorate_wire::currency::CurrencyCheck;
 use quorate_wire::words::EditVerdict;
 
-use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
 use crate::edit::current::CurrentDocument;
 use crate::edit::review;
 use crate::handover::unknown_outcome;
-use crate::input::invalid;
 use crate::terminal::console::{Console, Format, Outcome};
 
 /// Timeout for the master's decision on an edit. It is generous because a long lease may have to
@@ -48,12 +48,6 @@ fn propose_once(socket: &ResolvedPath, revision: u64, text: &str) -> Result<Edit
     client.set_read_timeout(Some(DECISION_LIMIT))?;
     let failure = |error: ClientError| unknown_outcome(error, "compare it with quorate show");
     client.call(&Request::Edit { revision, body: text.to_owned() }).map_err(failure)
-}
-
-impl Answer for EditReport {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Edit(report) = response { Some(report) } else { None }
-    }
 }
 
 /// Returns whether the edit was rejected because another edit was committed first.

@@ -1,12 +1,12 @@
 //! Prevents a new cluster.yaml from restoring revoked credentials, unless `--readmit` is given.
 
+use quorate_client::client;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::credentials::{Credentials, Readmission, describe, edits_to_keep_revoked};
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
 
-use crate::client;
 use crate::edit::current::CurrentDocument;
 use crate::terminal::console::Console;
 

@@ -6,6 +6,7 @@
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
+use quorate_client::client::committed;
 use quorate_settings::YamlText;
 use quorate_settings::destination::refuse_merged_secrets;
 use quorate_settings::edited::EditedDocument;
@@ -13,7 +14,6 @@ use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Failure;
 
-use crate::client::committed;
 use crate::edit::current::CurrentDocument;
 use crate::edit::merge::{merge, shown};
 use crate::terminal::console::Console;

@@ -1,6 +1,6 @@
 //! Presents the review of an edit on the command line, and asks before a maintenance window is lost.
 
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal};
 
 use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
@@ -9,7 +9,6 @@ use quorate_settings::review::{self, EditReview, EndedOverride};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 
-use crate::client::{self};
 use crate::command::{Flag, switch};
 use crate::edit::rebase::ask_yes_or_no;
 use crate::terminal::console::Console;

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::YamlEditError;
@@ -13,7 +14,6 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::EditReport;
 use quorate_wire::words::EditVerdict;
 
-use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};
 use crate::edit::propose::{TRY_EVERY, awaits_lease, propose};
 use crate::terminal::console::Console;

@@ -7,6 +7,7 @@ use core::time::Duration;
 use std::io;
 
 use crossbeam_channel::{Receiver, Sender, bounded, never, select};
+use quorate_client::client::{ANSWER_LIMIT, Client, ClientError};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -14,7 +15,6 @@ use quorate_system::signals::{self, TerminalSignal};
 use quorate_system::thread;
 use quorate_wire::control::{Request, Response, StatusReport};
 
-use crate::client::{ANSWER_LIMIT, Client, ClientError};
 use crate::query::render;
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::screen::{self, Screen};

@@ -22,10 +22,10 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate_cli::client::{self, Awaited, Client, ClientError};
 use quorate_cli::parse;
 use quorate_cli::terminal::console::Console;
 use quorate_cli::terminal::style::Style;
+use quorate_client::client::{self, Awaited, Client, ClientError};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_wire::control::{
     DocumentReport, ErrorReport, EventReport, HandoverReport, PositionReport, Request, Response,
@@ -34,9 +34,9 @@ use quorate_wire::control::{
 use quorate_wire::control_frame;
 use quorate_wire::currency::CurrencyCheck;
 use tempfile::TempDir;
+use test_common::generated::assert_snapshot;
 
 use super::reports::{alone, elected, follower, master};
-use test_common::generated::assert_snapshot;
 
 /// The result of running a command.
 #[derive(PartialEq, Eq, Debug)]

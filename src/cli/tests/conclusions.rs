@@ -5,12 +5,12 @@ use quorate_cli::commands::doctor::facts::Facts;
 use quorate_cli::commands::doctor::findings::Diagnosis;
 use quorate_cli::commands::doctor::render::page;
 use quorate_cli::terminal::style::Style;
-use quorate_node::setup::inspect::Space;
+use quorate_setup::inspect::Space;
 use quorate_wire::control::{FactsReport, RankReport, RankingReport};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 use self::Eligibility::{LastResort, Never, Ready};
 use super::doctor::facts;
-use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// Whether a follower could become the next master.
 #[derive(Clone, Copy, PartialEq, Eq)]

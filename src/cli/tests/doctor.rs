@@ -9,9 +9,9 @@ use quorate_cli::commands::doctor::findings::Diagnosis;
 use quorate_cli::commands::doctor::names::ResolverSetup;
 use quorate_cli::commands::doctor::render::{page, problems};
 use quorate_cli::terminal::style::Style;
-use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate_protocol::types::NodeId;
 use quorate_settings::node::NodeSettings;
+use quorate_setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_wire::codes::Code;
@@ -20,9 +20,9 @@ use quorate_wire::control::{
     SaidReport, StatusReport, TimingReport, WritesReport,
 };
 use quorate_wire::findings::{Finding, Weight};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 use super::reports::{alone, assessed, follower, full_disk, peer};
-use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// Returns the report about a voter `id` that receives messages from all the nodes in `others`.
 fn connected_peer(id: &str, others: &[&str]) -> PeerReport {

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use quorate_cli::commands::fence;
 use quorate_disk::state_dir::StateDir;
-use quorate_node::setup::init::{InitOptions, prepare};
-use quorate_node::setup::recovery;
-use quorate_node::setup::used_terms::{highest_under, naming};
-use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::{Document, Durable};
 use quorate_protocol::types::{ClusterId, Position, Rng, Term};
 use quorate_settings::cluster;
+use quorate_setup::init::{InitOptions, prepare};
+use quorate_setup::recovery;
+use quorate_setup::used_terms::{highest_under, naming};
+use quorate_storage::state_file::StateFile;
 use quorate_system::clock;
 use quorate_wire::state_metadata::StateMetadata;
 

@@ -15,11 +15,9 @@ mod history;
 mod merge;
 mod plan;
 mod render;
-mod restarts;
 mod screens;
 mod service_start;
 mod timing;
-mod trust;
 mod width;
 
 use test_common::reports;

@@ -10,15 +10,15 @@ use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::notes::{self, NOTE_BYTES_MAX};
 use quorate_alerting::record::{CheckState, NoticeKind};
 use quorate_cli::args::{Args, UsageError};
-use quorate_cli::client::{ClientError, committed};
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
     CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, option, spec,
     switch,
 };
-use quorate_cli::input::invalid;
 use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_cli::terminal::width::sanitized;
+use quorate_client::client::{ClientError, committed};
+use quorate_client::input::invalid;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::as_ms;
 use quorate_settings::names;

@@ -15,17 +15,17 @@ use core::time::Duration;
 
 use quorate_alerting::record::CheckState;
 use quorate_cli::args::{Args, UsageError};
-use quorate_cli::client::{ANSWER_LIMIT, Client, ClientError, committed};
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
     CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING, UNREACHABLE, action,
     option, spec, switch,
 };
 use quorate_cli::commands::{Capability, Group};
-use quorate_cli::input::invalid;
 use quorate_cli::query::selection::Selection;
 use quorate_cli::query::watch::{self, Printable};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
+use quorate_client::client::{ANSWER_LIMIT, Client, ClientError, committed};
+use quorate_client::input::invalid;
 use quorate_settings::YamlText;
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::suggest::same_in;

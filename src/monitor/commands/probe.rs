@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use quorate_alerting::config::CheckMode;
 use quorate_cli::args::Args;
-use quorate_cli::client::ClientError;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
     CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec,
 };
 use quorate_cli::edit::current::CurrentDocument;
-use quorate_cli::input::{self, invalid};
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format, Outcome};
+use quorate_client::client::ClientError;
+use quorate_client::input::{self, invalid};
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml_edit::entries;
 use quorate_system::clock::{Stopwatch, pause};

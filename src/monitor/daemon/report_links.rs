@@ -14,7 +14,7 @@ use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::Observation;
 use quorate_alerting::probing::reports::{BATCH_INTERVAL, ObservationBatch};
 use quorate_alerting::sending::dispatch::MESSAGES_MAX;
-use quorate_node::network::session::{Session, SessionError};
+use quorate_network::session::{Session, SessionError};
 use quorate_protocol::membership::Member;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::NodeId;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{bounded, never, select};
 use quorate_assessment::SelfReports;
+use quorate_network::transient::{START_WITHIN, Transient};
 use quorate_supervisor::child_limits;
 use quorate_system::clock::pause;
 use quorate_wire::codes::Code;
@@ -14,7 +15,6 @@ use quorate_wire::findings::SelfReport;
 
 use super::Control;
 use crate::core::driver::Notice;
-use crate::events::transient::{START_WITHIN, Transient};
 
 /// The interval between assessments if no event triggers one earlier.
 const ASSESS_EVERY: Duration = Duration::from_secs(2);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quorate_protocol::durable::Document;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Moment;
+use quorate_storage::write_timeout::WriteInProgress;
 use quorate_supervisor::oom;
 use quorate_wire::control::{AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport};
 use quorate_wire::hello::SPOKEN;
@@ -15,7 +16,6 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::core::driver::{Driver, View};
 use crate::events::Stamp;
-use crate::storage::write_timeout::WriteInProgress;
 
 /// The facts that the daemon keeps for `quorate doctor`.
 #[derive(Debug)]

@@ -8,6 +8,7 @@ use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::review::review;
+use quorate_setup::author;
 use quorate_system::clock;
 use quorate_system::peer_credentials::Credentials;
 use quorate_wire::control::Response;
@@ -15,7 +16,6 @@ use quorate_wire::control::Response;
 use super::{Control, refusal, report};
 use crate::control::operators::RemoteCaller;
 use crate::documents::voter_support;
-use crate::membership::author;
 
 impl Control {
     /// Handles a client's request to replace `revision` of cluster.yaml with `body`.

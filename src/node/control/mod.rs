@@ -39,6 +39,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
+use quorate_network::keys::KeyError;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
 use quorate_protocol::types::{Moment, NodeId};
@@ -65,7 +66,6 @@ use crate::core::tenants::TENANTS_MAX;
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::membership::key_rotation::KeyRotation;
-use crate::network::keys::KeyError;
 use crate::peer_requests::PeerRequests;
 use crate::services::Services;
 use crate::services::session::is_privileged;

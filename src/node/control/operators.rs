@@ -10,6 +10,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 
 use log::Level;
+use quorate_network::operator_handler::OperatorHandler;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
@@ -25,7 +26,6 @@ use quorate_wire::control_frame::{self, ControlFrameError};
 use super::client_limit::ClientLimit;
 use super::{Control, permissions, report};
 use crate::extension::{Extension, ExtensionCall};
-use crate::network::operator_handler::OperatorHandler;
 use crate::workload::connection::FRAME_WITHIN;
 
 /// The maximum number of concurrent sessions per key, so that one operator cannot lock out the

@@ -7,6 +7,8 @@ mod failover;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_network::ConnectionStatus;
+use quorate_network::peer_info::PeerInfo;
 use quorate_protocol::effects::ChangeReason;
 use quorate_protocol::holders::HolderReports;
 use quorate_protocol::membership::{ClusterConfig, Override};
@@ -31,8 +33,6 @@ use crate::core::driver::View;
 use crate::core::tenants::StopTime;
 use crate::documents::position_report;
 use crate::health::fitness::FitnessReport;
-use crate::network::ConnectionStatus;
-use crate::network::peer_info::PeerInfo;
 use crate::workload::usual_programs;
 
 pub use failover::ranking;

@@ -1,6 +1,7 @@
 //! Assembles the reports for `quorate status` and `quorate doctor` from the daemon's components.
 
 use quorate_settings::cluster;
+use quorate_setup::removal::removal;
 use quorate_system::clock;
 use quorate_system::thread::lock;
 use quorate_wire::control::{FactsReport, StatusReport};
@@ -51,7 +52,7 @@ impl Control {
 
         // Collect the problems with this node's identity, such as its removal from the cluster or a
         // second process that uses its key.
-        let removal = joining_members::removal(accepted, &status.node);
+        let removal = removal(accepted, &status.node);
         let network_problems =
             self.driver.network().into_iter().flat_map(|it| it.identity_problems());
 

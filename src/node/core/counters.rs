@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use quorate_protocol::effects::{ClockFault, Event};
 use quorate_settings::hooks::HookName;
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::histogram::Histogram;
 use quorate_system::thread::lock;
 use quorate_wire::codes::Code;
 
-use crate::events::{DaemonEvent, describe};
-use crate::storage::histogram::Histogram;
+use crate::events::describe;
 
 /// The histogram buckets for the duration of a failover, in microseconds.
 const FAILOVER_STEPS_US: &[u64] = &[

@@ -46,10 +46,15 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use quorate_network::Network;
 use quorate_protocol::effects::{ClientReply, ClockFault, Effects, Event, Input};
 use quorate_protocol::node::Node;
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{Hash, Label, Moment, NodeId, Position, RequestId, Term};
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::disk_metadata::DiskMetadata;
+use quorate_storage::input_sink::{ClusterState, InputSink};
+use quorate_storage::state_file::StateWriter;
 use quorate_system::clock::{self, Reading};
 use quorate_system::timer::{self, BootTimer};
 
@@ -62,13 +67,9 @@ use crate::core::hook_results::HookResults;
 use crate::core::snapshot::{Snapshot, SnapshotCell};
 use crate::core::stall_detector::LoopProgress;
 use crate::core::tenants::{Mailboxes, Tenants};
+use crate::events::EventRing;
 use crate::events::acting_log::ActingLog;
 use crate::events::log_levels::LogLevels;
-use crate::events::{DaemonEvent, EventRing};
-use crate::input_sink::{ClusterState, InputSink};
-use crate::network::Network;
-use crate::storage::disk_metadata::DiskMetadata;
-use crate::storage::state_file::StateWriter;
 
 pub use attachments::CachedRecord;
 pub(crate) use attachments::RecordUpdateError;

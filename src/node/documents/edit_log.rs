@@ -3,9 +3,8 @@
 use quorate_protocol::durable::{Byline, Document};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::{names, review};
-
-use super::export::FILE;
-use crate::membership::author;
+use quorate_setup::author;
+use quorate_storage::EXPORT_FILE;
 
 /// Returns the line about the edit from `old` to `new`, or `None` if no operator has made one.
 pub(crate) fn line(old: &Document, new: &Document) -> Option<String> {
@@ -14,7 +13,7 @@ pub(crate) fn line(old: &Document, new: &Document) -> Option<String> {
     }
 
     let author = new.byline.as_ref().map_or("an unknown user", Byline::author);
-    let mut line = format!("{FILE} revision {}, by {author}", new.revision);
+    let mut line = format!("{EXPORT_FILE} revision {}, by {author}", new.revision);
     if new.revision > old.revision + 1 {
         line += &format!(", compared with revision {}", old.revision);
     }

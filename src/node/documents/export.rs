@@ -29,14 +29,13 @@ use std::io;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{Hash, Position, Term};
 use quorate_settings::cluster::ClusterDocument;
+use quorate_storage::EXPORT_FILE;
 use quorate_wire::codec::{BODY_MAX, hash_of};
 use rustix::fs::Mode;
 
 use super::files::{FileText, Folder};
 use super::reconcile::DocumentVersion;
 
-/// The name of the exported cluster configuration in the state directory.
-pub(crate) const FILE: &str = "cluster.yaml";
 /// The name of the backup of a manual edit that was proposed to the master and rejected.
 pub(crate) const REJECTED: &str = "cluster.yaml.rejected";
 /// The name of the backup of a manual edit that was never proposed, because the cluster
@@ -99,12 +98,12 @@ impl Export {
     pub(super) fn read(&self) -> io::Result<Option<FileText>> {
         // An editor may save the file as UTF-16, which takes up to twice as many bytes, and two
         // more for the byte order mark.
-        self.folder.read(FILE, 2 * BODY_MAX as u64 + 2)
+        self.folder.read(EXPORT_FILE, 2 * BODY_MAX as u64 + 2)
     }
 
     /// Makes cluster.yaml accessible only to its owner.
     pub(super) fn make_private(&self) -> io::Result<()> {
-        self.folder.make_private(FILE)
+        self.folder.make_private(EXPORT_FILE)
     }
 
     /// Returns the version that the daemon last wrote to cluster.yaml, or `None` if it is unknown.
@@ -153,7 +152,7 @@ impl Export {
         self.write_record(vec![old, new])?;
 
         // Steps 3 and 4: swap the files, and dispose of the old text.
-        let had_old_file = self.folder.exchange(SWAP_FILE, FILE)?;
+        let had_old_file = self.folder.exchange(SWAP_FILE, EXPORT_FILE)?;
         let backup = if had_old_file {
             self.delete_or_back_up_swap_file(disposable, backup_name)?
         } else {

@@ -22,6 +22,8 @@ use quorate_settings::credentials::{self, Credentials};
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::masks;
 use quorate_settings::review::review;
+use quorate_setup::author;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
@@ -33,8 +35,7 @@ use super::export::{Export, MINE, REJECTED};
 use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, next_action};
 use super::voter_support;
 use crate::core::driver::Driver;
-use crate::events::DaemonEvent;
-use crate::membership::{author, revocations};
+use crate::membership::revocations;
 
 /// The delay before cluster.yaml is checked again, in two cases: the file was blank, or the master
 /// has not yet accepted or rejected a manual edit.

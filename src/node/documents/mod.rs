@@ -28,12 +28,13 @@ use log::Level;
 use quorate_disk::state_dir::StateDir;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Position;
+use quorate_storage::EXPORT_FILE;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_wire::control::{DocumentReport, PositionReport, SCHEMA};
 
-use self::export::{Export, FILE};
+use self::export::Export;
 use self::file_watch::FileWatch;
 use self::files::Folder;
 use self::manual_edit::{AFTER_FAILURE, ManualEdits};
@@ -75,7 +76,7 @@ impl DocumentFiles {
     ) -> io::Result<Self> {
         let state = Folder::new(directory.share()?);
         let export = Export::of(Folder::new(directory.share()?));
-        let path = directory.path().join(FILE);
+        let path = directory.path().join(EXPORT_FILE);
 
         Ok(Self {
             document_queue: Arc::clone(document_queue),
@@ -97,7 +98,7 @@ impl DocumentFiles {
 
         loop {
             if let Err(error) = self.wait() {
-                log::error!("{FILE} is not kept up to date any more: {error}");
+                log::error!("{EXPORT_FILE} is not kept up to date any more: {error}");
                 return;
             }
 
@@ -136,7 +137,7 @@ impl DocumentFiles {
             return Ok(());
         }
 
-        match file_watch.take(FILE) {
+        match file_watch.take(EXPORT_FILE) {
             Ok(is_touched) => {
                 // Each change of the file restarts the quiet period.
                 if is_touched {
@@ -208,7 +209,7 @@ fn watch_directory(directory: &Path) -> Option<FileWatch> {
 
 fn warn_unwatched(error: &io::Error) {
     log::warn!(
-        "cannot watch {FILE}, so manual edits are noticed only at the next change of \
+        "cannot watch {EXPORT_FILE}, so manual edits are noticed only at the next change of \
          cluster.yaml: {error}"
     );
 }

@@ -12,13 +12,14 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::OwnedFd;
 
 use quorate_protocol::types::{NodeId, Term};
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_wire::codes::Code;
 use quorate_wire::control::EventReport;
 use quorate_wire::history::{FILE, FILE_BYTES_MAX};
 use rustix::fs::{FileType, Mode, OFlags, fstat, openat};
 
 use crate::events::async_writer::{self, LineFormat, LineWriter, Writer};
-use crate::events::{DaemonEvent, Stamp, report};
+use crate::events::{Stamp, report};
 
 /// The length at which messages are truncated, so that no single line fills a large part of a file.
 const MESSAGE_CHARS_MAX: usize = 1000;

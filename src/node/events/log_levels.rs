@@ -13,12 +13,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
+use quorate_network::transient::{SETTLE_WITHIN, START_WITHIN, Transient, info_if};
 use quorate_protocol::effects::{ChangeReason, Event};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
 use crate::events::describe;
-use crate::events::transient::{SETTLE_WITHIN, START_WITHIN, Transient};
 
 /// Two events that are less than this apart count as one change.
 const SAME_CHANGE_WITHIN: Duration = Duration::from_secs(1);
@@ -113,10 +113,6 @@ impl LogLevels {
             log::warn!("{}", describe(&event).message);
         }
     }
-}
-
-pub(crate) fn info_if(is_of_interest: bool) -> Level {
-    if is_of_interest { Level::Info } else { Level::Debug }
 }
 
 fn is_recent(time: Deadline) -> bool {

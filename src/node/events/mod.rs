@@ -10,7 +10,6 @@ pub mod acting_log;
 pub(crate) mod async_writer;
 pub mod history;
 pub(crate) mod log_levels;
-pub(crate) mod transient;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -24,7 +23,8 @@ use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::status::TermEnd;
 use quorate_protocol::types::{NodeId, Term};
 use quorate_settings::names;
-use quorate_wire::codes::{self, Code, Severity};
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_wire::codes::{self, Code};
 use quorate_wire::control::{CauseReport, ChangeReport, ComparedReport, EventReport, SCHEMA};
 
 use crate::events::history::History;
@@ -35,33 +35,6 @@ pub(crate) const EVENTS_KEPT: usize = 256;
 /// The maximum number of unread events for each subscriber. Further events are dropped for that
 /// subscriber.
 pub(crate) const FOLLOWER_QUEUE_MAX: usize = 256;
-
-/// An event in the form in which it is logged and sent to subscribers.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct DaemonEvent {
-    pub code: Code,
-    pub severity: Severity,
-    /// The code of the event's cause, if it has one.
-    pub reason: Option<Code>,
-    /// A description of the event in one sentence.
-    pub message: String,
-}
-
-impl DaemonEvent {
-    /// Creates an event with the default severity of `code`.
-    pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, severity: code.row().severity, reason: None, message: message.into() }
-    }
-
-    /// Overrides the default severity. This is for codes that report both good and bad outcomes.
-    pub(crate) fn with_severity(self, severity: Severity) -> Self {
-        Self { severity, ..self }
-    }
-
-    pub(crate) fn with_reason(self, reason: Code) -> Self {
-        Self { reason: Some(reason), ..self }
-    }
-}
 
 /// The time at which an event happened.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -12,17 +12,17 @@ use quorate_health::rise_fall::RiseFall;
 use quorate_protocol::effects::{Fitness, Input};
 use quorate_protocol::types::Moment;
 use quorate_settings::node::NodeSettings;
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::input_sink::InputSink;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::thread::spawn;
 use quorate_wire::control::{FreshnessReport, HealthReport};
 
 use crate::core::driver::Driver;
 use crate::core::objections::Objections;
-use crate::events::DaemonEvent;
 use crate::health::HealthWatch;
 use crate::health::command::{Environment, PeriodicCommand};
 use crate::health::freshness::Freshness;
-use crate::input_sink::InputSink;
 use crate::workload::hardware_watchdog::HardwareWatchdog;
 use crate::workload::survivors::Survivors;
 

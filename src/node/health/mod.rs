@@ -10,6 +10,7 @@ use crossbeam_channel::Receiver;
 use quorate_health::rise_fall::{Health, RiseFall};
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::types::Moment;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_wire::codes::{Code, Severity};
 use quorate_wire::control::HealthReport;
@@ -17,7 +18,6 @@ use quorate_wire::json::milliseconds;
 use quorate_wire::words::Vocabulary;
 
 use crate::core::objections::{Objection, ObjectionSource, Objections};
-use crate::events::DaemonEvent;
 use crate::health::command::PeriodicCommand;
 
 pub mod fitness;

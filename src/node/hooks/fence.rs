@@ -26,6 +26,7 @@ use quorate_protocol::fence_target::{FenceTarget, SeenChange};
 use quorate_protocol::takeover::{FencePolicy, Takeover, TakeoverStep};
 use quorate_protocol::types::{NodeId, Term};
 use quorate_settings::hooks::{HookName, OnFail};
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
@@ -36,7 +37,7 @@ use quorate_wire::history::EventLog;
 
 use crate::core::driver::{Driver, RecordUpdateError};
 use crate::core::tenants::ActivationGate;
-use crate::events::{DaemonEvent, EventStream};
+use crate::events::EventStream;
 use crate::hooks::config::HookConfig;
 use crate::hooks::context::HookRole;
 use crate::hooks::invocation::{HookTrigger, InvocationBuilder};

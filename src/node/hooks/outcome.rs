@@ -2,13 +2,13 @@
 
 use quorate_protocol::signal::killed_by;
 use quorate_settings::hooks::HookName;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::sandbox;
 use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
 use crate::core::hook_results::HookFailure;
-use crate::events::DaemonEvent;
 
 /// The result of a completed run of a hook.
 #[derive(Clone, PartialEq, Eq, Debug)]

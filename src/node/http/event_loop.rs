@@ -13,6 +13,9 @@ use std::net::{IpAddr, Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_network::handshake_limit::HandshakeSlots;
+use quorate_network::listen_sockets::ListenSockets;
+use quorate_network::socket::canonical;
 use quorate_system::clock::{self, pause};
 use quorate_system::epoll::{Epoll, Wants};
 use quorate_system::log_throttle::LogThrottle;
@@ -26,9 +29,6 @@ use crate::http::sockets::{
     GOODBYE_BYTES_MAX, GOODBYE_LIMIT, Outgoing, close_gracefully, read_body, write_all,
 };
 use crate::http::stream::ClientStream;
-use crate::network::handshake_limit::HandshakeSlots;
-use crate::network::listen_sockets::ListenSockets;
-use crate::network::socket::canonical;
 
 /// The time limit for one connection, including the request, the response and the close.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);

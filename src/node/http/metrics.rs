@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_assessment::Causes;
 use quorate_protocol::durable::Document;
 use quorate_settings::hooks::HookName;
+use quorate_storage::histogram::Histogram;
 use quorate_wire::codes::Code;
 use quorate_wire::control::{PeerReport, StatusReport};
 use quorate_wire::findings::Effect;
@@ -20,7 +21,6 @@ use crate::core::counters::Counts;
 use crate::hooks::outcome::RESULTS;
 use crate::http::process_stats::{self, ProcessStats};
 use crate::http::role_check::ProbeSnapshot;
-use crate::storage::histogram::Histogram;
 
 /// The values of the `role` label in the metric `quorate_role`.
 const ROLES: [&str; 5] = ["master", "winner", "stopping", "candidate", "follower"];

@@ -40,6 +40,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_network::listen_sockets::ListenSockets;
 use quorate_settings::extension::{self, NEEDS_FULL_BUILD};
 use quorate_settings::http::{HTTP_DEFAULT, HttpListen};
 use quorate_settings::node::NodeSettings;
@@ -59,7 +60,6 @@ use crate::http::event_loop::{EventLoop, Handler, Service};
 use crate::http::host_header::HostAllowlist;
 use crate::http::metrics::Measured;
 use crate::http::role_check::{ProbeAnswer, ProbeQuestion, ProbeSnapshot};
-use crate::network::listen_sockets::ListenSockets;
 
 /// How long a status page is cached.
 const STATUS_GOOD_FOR: Duration = Duration::from_millis(20);

@@ -10,17 +10,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_network::ConnectionStatus;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::types::{Hash, NodeId};
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::poll::Deadline;
 use quorate_wire::codes::{Code, Severity};
 
 use crate::core::driver::Driver;
-use crate::events::DaemonEvent;
 use crate::membership::propose::{self, EditFailure};
-use crate::network::ConnectionStatus;
 
 /// The interval between checks. A member counts as moved if two checks in a row reach it at the
 /// same new address.

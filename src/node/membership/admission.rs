@@ -6,6 +6,8 @@
 
 use std::net::IpAddr;
 
+use quorate_network::join_handler::{JoinAttempt, JoinRefusal};
+use quorate_network::roll_call::Roll;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{Hash, NodeId};
@@ -15,9 +17,6 @@ use quorate_settings::names;
 use quorate_settings::pending_members::{Invite, PendingMembers};
 use quorate_settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_wire::proof::kept;
-
-use crate::network::join_handler::{JoinAttempt, JoinRefusal};
-use crate::network::roll_call::Roll;
 
 /// The positive outcome of a join request.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_network::callback::OFFER_EVERY;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
 use quorate_settings::cluster::ClusterDocument;
@@ -12,7 +13,6 @@ use quorate_system::clock;
 use quorate_system::poll::Deadline;
 
 use crate::core::driver::Driver;
-use crate::network::callback::OFFER_EVERY;
 
 /// The schedule for dialing invited nodes.
 #[derive(Default)]

@@ -10,9 +10,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_network::join_handler::{JoinAttempt, JoinHandler, JoinRefusal};
+use quorate_network::roll_call::{self, Respondent, Roll};
+use quorate_network::session::Session;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
 use quorate_protocol::types::NodeId;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock::{self, pause};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
@@ -20,12 +24,8 @@ use quorate_wire::codes::Code;
 use quorate_wire::join::JoinAnswer;
 
 use crate::core::driver::Driver;
-use crate::events::DaemonEvent;
 use crate::membership::admission::{self, Admission};
 use crate::membership::propose::{self, EditFailure};
-use crate::network::join_handler::{JoinAttempt, JoinHandler, JoinRefusal};
-use crate::network::roll_call::{self, Respondent, Roll};
-use crate::network::session::Session;
 
 /// The maximum number of join requests that are processed at the same time.
 const UNDER_WAY_MAX: usize = 4;

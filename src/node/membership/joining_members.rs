@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_network::ConnectionStatus;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{EARLIER_LEASE, Member, MemberRole};
 use quorate_protocol::status::{PeerStatus, Status};
@@ -13,8 +14,6 @@ use quorate_settings::pending_members::{NEVER, PendingMember};
 use quorate_wire::codes::Code;
 use quorate_wire::control::NewcomerReport;
 use quorate_wire::findings::Finding;
-
-use crate::network::ConnectionStatus;
 
 /// Returns a report for each member that is waiting to be promoted, with the obstacle if one is
 /// known.
@@ -176,17 +175,4 @@ fn one_way_message(from: &NodeId, to: &NodeId, address: &str, why: &str) -> Stri
         "{from} cannot connect to {to} at {address}: {why}; open that port on {to}, or \
          correct its address: quorate node set {to} address=HOST:PORT"
     )
-}
-
-/// Returns the message that a removed node shows, or `None` if `accepted` still lists `node`.
-pub(crate) fn removal(accepted: &Document, node: &NodeId) -> Option<String> {
-    let Document { config, revision, .. } = accepted;
-    config.members.find(node).is_none().then(|| {
-        format!(
-            "{node} was removed from cluster {}: revision {revision} of cluster.yaml does not have \
-             it. To let it take part again, run quorate invite on a member; here stop the daemon, \
-             run quorate init --renew, then quorate join - and paste the token",
-            config.name
-        )
-    })
 }

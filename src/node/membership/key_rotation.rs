@@ -17,11 +17,15 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use log::Level;
+use quorate_network::Network;
+use quorate_network::keys::{KeyError, Keys};
+use quorate_network::next_key::SpareKeys;
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
@@ -31,11 +35,7 @@ use quorate_wire::control::{KeyReport, SCHEMA};
 use quorate_wire::words::RotationState;
 
 use crate::core::driver::Driver;
-use crate::events::DaemonEvent;
 use crate::membership::propose;
-use crate::network::Network;
-use crate::network::keys::{KeyError, Keys};
-use crate::network::next_key::SpareKeys;
 
 /// The backoff between retries of a rotation step.
 const RETRIES: Backoff = Backoff::from_millis(100, 2_000);

@@ -3,7 +3,6 @@
 
 pub mod address_change;
 pub(crate) mod admission;
-pub mod author;
 pub mod revocations;
 pub(crate) mod automatic_edits;
 pub(crate) mod holder_upkeep;
@@ -15,3 +14,4 @@ pub mod key_rotation;
 pub(crate) mod override_expiry;
 pub(crate) mod promotion;
 mod spent_invitations;
+pub(crate) mod term_raise;

@@ -17,12 +17,12 @@ use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::status::{CurrentRole, Ineligibility};
 use quorate_protocol::types::Hash;
 use quorate_settings::yaml_edit::YamlEdit;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock::{self, Reading};
 use quorate_system::logger::repeated;
 use quorate_wire::codes::{Code, Severity};
 
 use crate::core::driver::{Driver, View};
-use crate::events::DaemonEvent;
 use crate::membership::propose::{self, EditFailure};
 
 /// The interval between checks for expired entries.

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_network::transient::SETTLE_WITHIN;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
 use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
@@ -16,13 +17,13 @@ use quorate_protocol::types::NodeId;
 use quorate_settings::names;
 use quorate_settings::pending_members::PendingMember;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_setup::removal::removal;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::poll::Deadline;
 use quorate_wire::codes::Code;
 
 use crate::core::driver::Driver;
-use crate::events::DaemonEvent;
-use crate::events::transient::SETTLE_WITHIN;
-use crate::membership::joining_members::{self, approved, obstacle};
+use crate::membership::joining_members::{approved, obstacle};
 use crate::membership::propose::{self, EditFailure};
 
 /// The delay between attempts to promote a member that is not ready yet.
@@ -70,7 +71,7 @@ impl Promotions {
         let own_name = driver.name();
 
         // If this node has been removed from the cluster, log that once.
-        if let Some(message) = joining_members::removal(&driver.accepted(), own_name)
+        if let Some(message) = removal(&driver.accepted(), own_name)
             && self.reported.insert((own_name.clone(), message.clone()))
         {
             log::warn!("{message}");

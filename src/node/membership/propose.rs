@@ -8,9 +8,9 @@ use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
 use quorate_settings::cluster;
 use quorate_settings::yaml_edit::{self, YamlEdit};
+use quorate_setup::author;
 
 use crate::core::driver::Driver;
-use crate::membership::author;
 
 /// The reason why an edit was not committed, or may not have been.
 #[derive(Clone, PartialEq, Eq, Debug)]

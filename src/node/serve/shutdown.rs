@@ -12,6 +12,9 @@ use crossbeam_channel::select;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::Member;
 use quorate_protocol::undo::{ExitScope, UndoState};
+use quorate_setup::load_state;
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::input_sink::InputSink;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::signals::Signal;
@@ -21,10 +24,7 @@ use signal_hook::consts::SIGINT;
 use super::machine;
 use super::{FLUSH_WITHIN, LOG_FLUSH_WITHIN, Parts, log_status, votes};
 use crate::control::report;
-use crate::events::DaemonEvent;
-use crate::input_sink::InputSink;
 use crate::sd_notify::ServiceManager;
-use crate::setup::load_state;
 
 /// The safety margin that is added to the timeouts of a shutdown. It also serves as the timeout for
 /// short waits during shutdown, such as for a disk write.

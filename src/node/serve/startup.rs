@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 use quorate_disk::state_dir::StateDir;
+use quorate_network::tls::Keys;
+use quorate_network::{Network, NetworkError, NetworkOptions};
 use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::{ClientRequest, Input, StepDownReason};
 use quorate_protocol::node::Node;
@@ -19,6 +21,13 @@ use quorate_protocol::types::Moment;
 use quorate_runner::main_program::MainProgram;
 use quorate_settings::cluster::parse_config;
 use quorate_settings::node::NodeSettings;
+use quorate_setup::serve_flags::ServeFlags;
+use quorate_setup::state_origin::StateOrigin;
+use quorate_setup::{identity, load_state};
+use quorate_storage::daemon_event::DaemonEvent;
+use quorate_storage::input_sink::InputSink;
+use quorate_storage::state_file::{DiskRole, StateFile, StateWriter};
+use quorate_storage::write_timeout;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::zombies;
 use quorate_system::clock;
@@ -36,26 +45,20 @@ use crate::core::document_queue::DocumentQueue;
 use crate::core::driver::{Driver, Notice, restore_step_down};
 use crate::core::stall_detector;
 use crate::documents::DocumentFiles;
-use crate::events::{DaemonEvent, acting_log, history};
+use crate::events::{acting_log, history};
 use crate::extension::{Extension, ExtensionContext, ExtensionSpec};
 use crate::health::command;
 use crate::health::fitness::NodeHealth;
 use crate::hooks::config::first_report;
 use crate::http::HttpListeners;
-use crate::input_sink::InputSink;
 use crate::membership::join_service::JoinService;
 use crate::membership::key_rotation::KeyRotation;
+use crate::membership::term_raise;
 use crate::membership::{automatic_edits, holder_upkeep};
-use crate::network::tls::Keys;
-use crate::network::{Network, NetworkError, NetworkOptions};
 use crate::peer_requests::PeerRequests;
 use crate::sd_notify::ServiceManager;
+use crate::serve::first_start;
 use crate::services::Services;
-use crate::setup::serve_flags::ServeFlags;
-use crate::setup::state_origin::StateOrigin;
-use crate::setup::{first_start, identity, load_state, used_terms};
-use crate::storage::state_file::{DiskRole, StateFile, StateWriter};
-use crate::storage::write_timeout;
 use crate::workload::hardware_watchdog::{HardwareWatchdog, WatchdogThread};
 use crate::workload::survivors::Survivors;
 
@@ -314,7 +317,7 @@ fn start_threads(
     if let Some(used) = store.disk_metadata().used_term() {
         let driver = Arc::clone(&parts.driver);
         let disk_metadata = Arc::clone(store.disk_metadata());
-        spawn("used-terms", move || used_terms::propose_term(&driver, &disk_metadata, used))?;
+        spawn("used-terms", move || term_raise::propose_term(&driver, &disk_metadata, used))?;
     }
 
     start_process_record(store.directory(), socket, parts.fitness.survivors(), &parts.driver)?;

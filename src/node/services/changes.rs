@@ -2,10 +2,9 @@
 //! when a service was changed or interrupted, and on which node.
 
 use quorate_settings::main_service::COMMAND_LINE;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_wire::codes::Code;
 use quorate_wire::services::{LocalService, ServiceRecord, ServiceState};
-
-use crate::events::DaemonEvent;
 
 /// Returns the events for the change from the record `old` to `new`, as seen on the node `me`.
 pub(super) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<DaemonEvent> {

@@ -47,6 +47,7 @@ use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
+use quorate_storage::input_sink::InputSink;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_system::procfs::Process;
@@ -59,7 +60,6 @@ use self::sampler::Sampler;
 use super::{INIT_RUNNER, Services};
 use crate::core::driver::Notice;
 use crate::core::objections::ObjectionSource;
-use crate::input_sink::InputSink;
 use crate::workload::backup_session::followed;
 use crate::workload::connection::{FrameTimeout, send};
 

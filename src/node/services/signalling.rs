@@ -8,6 +8,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
@@ -17,7 +18,6 @@ use quorate_wire::service_programs::{ProgramAction, ProgramAnswer, ProgramQuery}
 use quorate_wire::services::RunnerOrder;
 
 use super::{HANGING_RUNNER, NO_RUNNER, OLDER_RUNNER, Services, State};
-use crate::events::DaemonEvent;
 use crate::peer_requests::ANSWER_LIMIT;
 
 /// How long the service runner may take to read the order. It rejects an older one.

@@ -8,13 +8,11 @@ pub(crate) mod core;
 pub(crate) mod documents;
 pub(crate) mod events;
 pub(crate) mod fitness;
-mod fixtures;
 pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
 pub(crate) mod missing_address;
-pub(crate) mod network;
 pub(crate) mod service_order;
-pub(crate) mod setup;
-pub(crate) mod storage;
 pub(crate) mod workload;
+
+use test_common::fixtures;

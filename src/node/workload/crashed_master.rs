@@ -14,6 +14,7 @@ use std::time::Duration;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::effects::Input;
 use quorate_protocol::types::Term;
+use quorate_storage::input_sink::InputSink;
 use quorate_system::clock::{self, Stopwatch};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::procfs::{self, Process, Snapshot};
@@ -22,7 +23,6 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::core::driver::Driver;
 use crate::core::objections::{ObjectionSource, Objections};
-use crate::input_sink::InputSink;
 use crate::workload::leftovers;
 use crate::workload::run_record::{RecordedMaster, RunRecord};
 use crate::workload::survivors::Survivors;

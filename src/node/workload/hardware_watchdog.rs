@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_protocol::types::Moment;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
@@ -23,7 +24,6 @@ use quorate_wire::codes::Code;
 use crate::core::driver::Driver;
 use crate::core::objections::{ObjectionSource, Objections};
 use crate::core::tenants::{ActivationGate, CoreState};
-use crate::events::DaemonEvent;
 use crate::workload::watchdog_policy::{TIMEOUT_UNKNOWN, WatchdogAction, WatchdogPolicy};
 
 /// The pause before a failed ping or disarm is retried.

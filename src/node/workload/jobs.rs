@@ -38,6 +38,7 @@ use quorate_protocol::jobs::{
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Term;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::thread::lock;
@@ -46,7 +47,6 @@ use quorate_wire::jobs::{JobChange, JobVerdict};
 use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
-use crate::events::DaemonEvent;
 
 /// The pause after an attempt to commit, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);

@@ -18,6 +18,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::types::Moment;
+use quorate_storage::state_file::StateFile;
 use quorate_system::cgroup::{Cgroup, PopulatedCgroup};
 use quorate_system::pidfd::PidFd;
 use quorate_system::procfs::Process;
@@ -26,7 +27,6 @@ use quorate_system::{clock, kill};
 use rustix::process::Signal as ProcessSignal;
 
 use crate::sd_notify::ServiceManager;
-use crate::storage::state_file::StateFile;
 use crate::workload::process_search::{
     self, Found, ProcessSearch, Selector, describe, describe_unread,
 };

@@ -15,6 +15,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::Term;
 use quorate_settings::names;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
@@ -26,7 +27,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError, View};
 use crate::core::tenants::TenantId;
-use crate::events::DaemonEvent;
 use crate::workload::failing_programs::{FailureRecord, MasterPrograms};
 
 /// The name of the replicated record.

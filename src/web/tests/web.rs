@@ -6,7 +6,7 @@ use std::thread::scope;
 use std::time::Duration;
 
 use quorate_monitor::settings::FullSections;
-use quorate_node::network::tls::Keys;
+use quorate_network::tls::Keys;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::ClusterDocument;

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use quorate_cli::client::{self, Client, ClientError};
+use quorate_client::client::{self, Client, ClientError};
 use quorate_monitor::daemon::control::MonitorRequest;
 use quorate_node::control::operators::SESSIONS_PER_KEY_MAX;
 use quorate_settings::paths::{Flags, Paths, ResolvedPath};

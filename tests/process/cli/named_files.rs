@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use quorate_cli::client::ClientError;
+use quorate_client::client::ClientError;
 use quorate_settings::paths::{Flags, Paths};
 
 use crate::support::cluster::Cluster;

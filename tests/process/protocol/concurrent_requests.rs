@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::thread;
 
-use quorate_cli::client;
+use quorate_client::client;
 use quorate_settings::paths::ResolvedPath;
 use quorate_wire::control::{HandoverReport, Request, Response};
 

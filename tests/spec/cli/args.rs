@@ -10,7 +10,7 @@ use quorate_cli::command::{Access, CommandGroup};
 use quorate_cli::commands::apply::{ApplyOptions, ApplySource};
 use quorate_cli::commands::config::TimingSource;
 use quorate_cli::commands::hook::{self, HookTest};
-use quorate_cli::commands::run::{Containment, Ending, RunOptions, WaitLimit};
+use quorate_cli::commands::run::run_options;
 use quorate_cli::commands::wait::WaitCondition;
 use quorate_cli::parse::{self, Invocation};
 use quorate_cli::terminal::console::Console;
@@ -19,6 +19,7 @@ use quorate_cli::timing::Preset;
 use quorate_cli::{commands, help};
 use quorate_demo::{DemoOptions, Show, Traces};
 use quorate_protocol::types::NodeId;
+use quorate_run::options::{Containment, Ending, RunOptions, WaitLimit};
 use quorate_settings::hooks::HookName;
 use quorate_system::installation::with_paths;
 use quorate_wire::run_session::RunWhile;
@@ -75,7 +76,7 @@ const DEMO: DemoOptions =
 
 #[test]
 fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
-    let command = |line| options(line, RunOptions::parse);
+    let command = |line| options(line, run_options);
     let plain_run = |program: &str| RunOptions {
         role: RunWhile::Master,
         timeout: WaitLimit::Endless,

@@ -1,9 +1,9 @@
 //! The facts that `quorate doctor` examines. They come from the daemon, the node's files and the
 //! operating system.
 
-use quorate_node::setup::inspect::{FileFacts, Space, Start};
 use quorate_protocol::timing::Timing;
 use quorate_settings::node::NodeSettings;
+use quorate_setup::inspect::{FileFacts, Space, Start};
 use quorate_wire::control::{FactsReport, TimingReport};
 use quorate_wire::findings::Finding;
 

@@ -1,7 +1,7 @@
 //! The checks of `quorate doctor` for this node's files, node.yaml and disk space. They work with
 //! or without a running daemon.
 
-use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Start};
+use quorate_setup::inspect::{FileFacts, Found, Purpose, Start};
 use quorate_system::installation::with_paths;
 use quorate_wire::codes::Code;
 use quorate_wire::findings::{Finding, Weight};

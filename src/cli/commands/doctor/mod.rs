@@ -11,26 +11,26 @@ use facts::{Daemon, Facts};
 use findings::Diagnosis;
 use names::ResolverSetup;
 use quorate_assessment::what_if::Consequence;
-use quorate_node::setup::inspect;
+use quorate_client::client::{self, ClientError};
+use quorate_client::input;
 use quorate_protocol::types::NodeId;
 use quorate_runner::trial;
 use quorate_settings::node::{self, LISTEN_DEFAULT, NodeSettings};
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service;
+use quorate_setup::inspect;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::volatility::{self, Backing};
 use quorate_system::{installation, procfs, trusted_path};
 use quorate_wire::codes::Code;
-use quorate_wire::control::{FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport};
+use quorate_wire::control::{FactsReport, LinkState, Request, SCHEMA, SummaryReport};
 use quorate_wire::findings::{Finding, Weight};
 use serde::Serialize;
 
 use crate::args::Args;
-use crate::client::{self, Answer, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{CommandSpec, JSON, OUTPUT_FAILED, Parsed, action, spec, switch};
-use crate::input;
 use crate::terminal::console::Format;
 use crate::timing::Budget;
 
@@ -241,13 +241,6 @@ fn ask_daemon(socket: &ResolvedPath) -> Result<Box<FactsReport>, ClientError> {
         }
 
         pause(ASK_EVERY);
-    }
-}
-
-impl Answer for Box<FactsReport> {
-    fn from_response(response: Response) -> Option<Self> {
-        let Response::Doctor(report) = response else { return None };
-        Some(report)
     }
 }
 

@@ -4,6 +4,7 @@
 //! The file comes from another node, which is not trusted. It is checked for invisible characters,
 //! parsed, and compared with the expected digest before its diff is printed.
 
+use quorate_client::input;
 use quorate_settings::service::{self, Service};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::services::{FileAnswer, FileQuery};
@@ -11,7 +12,6 @@ use quorate_wire::services::{FileAnswer, FileQuery};
 use super::source::Source;
 use super::{Pull, PulledFile, printable};
 use crate::commands::services::{self, file_of};
-use crate::input;
 use crate::terminal::console::Console;
 
 impl Pull<'_> {

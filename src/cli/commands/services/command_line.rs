@@ -1,6 +1,7 @@
 //! Recognizes the service of `quorate serve -- CMD`, for the commands that otherwise work on a
 //! service file.
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::main_service;
 use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
@@ -9,7 +10,6 @@ use quorate_wire::services::ServiceNodeReport;
 
 use super::file::{file_of, unchanged};
 use super::find;
-use crate::client::{self, ANSWER_LIMIT};
 
 pub(crate) const EXPLANATION: &str =
     "main has no file: the command line of quorate serve defines it, on each node separately";

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use quorate_client::client::STOPPED_FOR_MAINTENANCE;
+use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::duration;
 use quorate_settings::paths::{Paths, ResolvedPath};
@@ -18,9 +20,7 @@ use quorate_wire::services::{ServiceReport, ServiceRequest, ServiceState};
 use super::file::{file_of, read};
 use super::{POLL_EVERY, REQUEST_TIMEOUT, fetch_report, service_name};
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::{Parsed, action};
-use crate::commands::maintenance::STOPPED_FOR_MAINTENANCE;
 use crate::edit::change::Change;
 use crate::takeover::{Takeover, WATCH_FOR};
 use crate::terminal::console::{Console, Outcome};

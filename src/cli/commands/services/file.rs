@@ -9,6 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_client::input;
 use quorate_runner::files;
 use quorate_settings::paths::Paths;
 use quorate_settings::{config_files, service};
@@ -17,9 +18,9 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::trusted_path::volume::{self, SharedTop};
 use quorate_system::trusted_path::{self, Owners};
 
+use crate::daemon_init;
 use crate::edit::lock::EditLock;
 use crate::terminal::console::Console;
-use crate::{daemon_init, input};
 
 const LOCKED_WITHIN: Duration = Duration::from_secs(30);
 

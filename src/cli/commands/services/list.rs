@@ -1,5 +1,6 @@
 //! `quorate service list` and `quorate service show`, which print the state of the services.
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::paths::Paths;
 use quorate_settings::{masks, names, service};
 use quorate_system::failure::Exit;
@@ -12,7 +13,6 @@ use serde::Serialize;
 use super::file::{file_of, read};
 use super::{command_line, signal};
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::query::selection::Selection;
 use crate::terminal::console::{Console, Format};

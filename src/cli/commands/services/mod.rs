@@ -31,6 +31,7 @@ mod rollout;
 
 use std::time::Duration;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_runner::{StartedBy, helper};
 use quorate_settings::paths::ResolvedPath;
 use quorate_settings::service::{self, NAME_RULE};
@@ -41,7 +42,6 @@ use quorate_wire::services::ServiceReport;
 use rustix::process::Pid;
 
 use crate::args::{Args, UsageError};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::{Internal, Services};
 use crate::command::{
     Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, UNDECIDED, UNREACHABLE,

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_runner::trial::{Trial, TrialResult};
 use quorate_settings::cluster;
 use quorate_settings::paths::{Paths, ResolvedPath};
@@ -17,7 +18,6 @@ use quorate_wire::services::{RECORDED_ADDRESSES_MAX, ServiceState};
 
 use super::file::{file_of, io_failure, owners_for_runner};
 use super::{POLL_EVERY, REPLICATION_TIMEOUT};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::daemon_init;
 use crate::terminal::console::Console;
 use crate::terminal::style::Tone;

@@ -1,6 +1,7 @@
 //! `quorate service remove`, which deletes this node's file for a service. On the master, it also
 //! removes the service from the cluster.
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::names;
 use quorate_settings::paths::Paths;
 use quorate_system::failure::Exit;
@@ -9,7 +10,6 @@ use super::file::{delete, file_of, lock};
 use super::rollout::{advise_pull, put_into_effect, record_as_wanted};
 use super::{command_line, find, service_name};
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::terminal::console::{Console, Outcome};
 

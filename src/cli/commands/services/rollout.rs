@@ -6,6 +6,7 @@
 //! 2. The cluster records the file as the wanted definition (`record_as_wanted`).
 //! 3. The operator runs `quorate service pull` on the other nodes (`advise_pull`, `missing_pull`).
 
+use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
 use quorate_settings::names;
 use quorate_settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
@@ -14,7 +15,6 @@ use quorate_wire::control::{Request, StatusReport};
 use quorate_wire::services::{ServiceProblem, ServiceReport, ServiceRequest};
 
 use super::{REQUEST_TIMEOUT, find};
-use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::daemon_init;
 use crate::init_service::{self, InitService};
 use crate::terminal::console::Console;

@@ -1,9 +1,10 @@
 //! `quorate service signal`, which sends a signal to the running program of a service. `service show`
 //! lists that program with the same request.
 
+use quorate_client::client::{self, ClientError};
 use quorate_settings::paths::ResolvedPath;
 use quorate_system::failure::{Exit, Failure};
-use quorate_wire::control::{Request, Response};
+use quorate_wire::control::Request;
 use quorate_wire::service_programs::{
     ProgramAction, ProgramAnswer, ProgramOutcome, ProgramQuery, ProgramSignal,
 };
@@ -11,7 +12,6 @@ use quorate_wire::services::ServiceRequest;
 
 use super::{REQUEST_TIMEOUT, fetch_report, service_name};
 use crate::args::Args;
-use crate::client::{self, Answer, ClientError};
 use crate::command::{Parsed, action};
 use crate::terminal::console::{Console, Outcome};
 
@@ -53,12 +53,6 @@ pub(super) fn ask(
 ) -> Result<ProgramAnswer, ClientError> {
     let request = ServiceRequest::Programs(ProgramQuery { service: name.to_owned(), action });
     client::ask(socket, &Request::Service { request }, REQUEST_TIMEOUT)
-}
-
-impl Answer for ProgramAnswer {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Programs { programs } = response { Some(programs) } else { None }
-    }
 }
 
 /// Prints the processes that have got `signal`. Fails unless the service `name` has a program, and each

@@ -12,6 +12,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::paths::Paths;
 use quorate_settings::{ConfigError, assignment, extension, masks, names, service, service_edit};
 use quorate_system::atomic_file;
@@ -24,7 +25,6 @@ use super::preflight::run_preflight;
 use super::rollout::{activate, advise_pull, record_as_wanted};
 use super::{command_line, find, service_name};
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT};
 use crate::command::{Parsed, action};
 use crate::commands::service_watch;
 use crate::terminal::console::Console;

@@ -5,6 +5,7 @@
 //! | this node cannot reach a majority of the new voters | rejected, unless `--force` is given |
 //! | the master becomes ineligible | rejected, unless `--transfer` is given and a successor exists |
 
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_protocol::membership::{Member, Membership};
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster::ClusterDocument;
@@ -13,7 +14,6 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::{Request, StatusReport};
 
 use super::{ChangeFlags, edit_failure};
-use crate::client::{self, ANSWER_LIMIT};
 use crate::edit::plan::{self, Step};
 use crate::edit::run_plan::{self, StepCounter};
 use crate::handover::hand_over;

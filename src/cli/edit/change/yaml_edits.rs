@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use quorate_client::input::{self, invalid};
 use quorate_protocol::membership::{ClusterConfig, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
 use quorate_settings::names;
@@ -14,7 +15,6 @@ use quorate_system::failure::Failure;
 
 use super::{Change, NewNode};
 use crate::edit::overrides;
-use crate::input::{self, invalid};
 
 /// Translates `change` into edits of the YAML text. `config` is the committed configuration.
 pub(super) fn translate(

@@ -14,9 +14,9 @@
 use std::io;
 
 use quorate_protocol::effects::Input;
+use quorate_storage::input_sink::InputSink;
 
 use super::Driver;
-use crate::input_sink::InputSink;
 
 impl Driver {
     /// Delivers a tick at each deadline of the state machine. Returns only if the timer fails.

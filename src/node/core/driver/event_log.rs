@@ -4,15 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_network::Network;
 use quorate_protocol::effects::Event;
 use quorate_protocol::types::NodeId;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock::{self, Reading};
 use quorate_wire::control::EventReport;
 
 use super::{Core, Driver, Notice};
 use crate::events::history::History;
-use crate::events::{DaemonEvent, EventStream, Stamp};
-use crate::network::Network;
+use crate::events::{EventStream, Stamp};
 
 impl Driver {
     /// Reports an event that did not come from the election protocol. Like a protocol event, it

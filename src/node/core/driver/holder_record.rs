@@ -48,6 +48,7 @@ use quorate_protocol::status::{CurrentRole, Status};
 use quorate_protocol::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep};
 use quorate_protocol::types::{Moment, NodeId, Position, Term};
 use quorate_protocol::undo::UndoState;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock::{self, pause};
 use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
@@ -58,7 +59,6 @@ use quorate_wire::services::{SERVICE_RECORD, ServiceRecord};
 
 use super::{Core, Driver, Notice, RecordUpdateError};
 use crate::core::tenants::ActivationGate;
-use crate::events::DaemonEvent;
 
 /// How long `confirm_fenced` waits for a newly elected master to commit its first update of the
 /// record of holders.

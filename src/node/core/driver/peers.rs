@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quorate_network::{ConnectionStatus, Network};
 use quorate_protocol::types::NodeId;
 
 use super::{Driver, Notice};
-use crate::network::{ConnectionStatus, Network};
 
 impl Driver {
     /// Returns the network, or `None` if `connect` has not been called yet.

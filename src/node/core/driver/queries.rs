@@ -6,12 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_network::ConnectionStatus;
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::Input;
 use quorate_protocol::holders::HolderRecord;
 use quorate_protocol::message::Message;
 use quorate_protocol::status::{CurrentRole, RankedMember, Status};
 use quorate_protocol::types::{Moment, NodeId, Position, Term};
+use quorate_storage::input_sink::ClusterState;
 use quorate_system::clock;
 use quorate_system::thread::lock;
 
@@ -21,8 +23,6 @@ use crate::core::hook_results::HookResults;
 use crate::core::snapshot::Snapshot;
 use crate::core::stall_detector::LoopProgress;
 use crate::core::tenants::StopTime;
-use crate::input_sink::ClusterState;
-use crate::network::ConnectionStatus;
 
 /// A consistent view of this node's state. All fields except `connections` are read under a single
 /// acquisition of the driver's lock.

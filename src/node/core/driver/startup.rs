@@ -8,8 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use quorate_network::Network;
 use quorate_protocol::node::Node;
 use quorate_protocol::undo::{UndoReport, UndoState};
+use quorate_storage::disk_metadata::DiskMetadata;
+use quorate_storage::state_file::StateWriter;
 use quorate_system::clock;
 use quorate_system::timer::BootTimer;
 
@@ -25,9 +28,6 @@ use crate::core::tenants::{Mailboxes, Tenants};
 use crate::events::EventRing;
 use crate::events::acting_log::ActingLog;
 use crate::events::log_levels::LogLevels;
-use crate::network::Network;
-use crate::storage::disk_metadata::DiskMetadata;
-use crate::storage::state_file::StateWriter;
 
 impl Driver {
     /// Creates a driver for `node`. Nothing happens until the first call of `deliver`.

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use quorate_protocol::node::Node;
+use quorate_storage::disk_metadata::DiskMetadata;
 use quorate_system::clock::{self, Reading};
 use quorate_wire::state_metadata::HoldOff;
 
 use super::{Core, Driver};
-use crate::storage::disk_metadata::DiskMetadata;
 
 impl Driver {
     /// Writes two values to disk if either has changed:

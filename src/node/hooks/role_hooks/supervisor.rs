@@ -13,6 +13,7 @@
 use std::time::Duration;
 
 use log::Level;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_supervisor::channel::ChannelMessage;
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::hooks::messages::{HookCommand, HookReport};
@@ -25,7 +26,6 @@ use quorate_system::logger::repeated;
 use quorate_wire::codes::Code;
 
 use super::{NOT_CLEANED_UP, RoleHooks, SupervisorState};
-use crate::events::DaemonEvent;
 use crate::hooks::outcome;
 use crate::hooks::scheduler::SchedulerInput;
 

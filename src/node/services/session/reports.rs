@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_settings::duration;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_wire::codes::Code;
 use quorate_wire::services::{LocalService, RunnerReport, RunnerUndo, ServiceState};
 
 use crate::core::driver::Notice;
-use crate::events::DaemonEvent;
 use crate::services::Services;
 
 impl Services {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_network::ConnectionStatus;
 use quorate_node::control::report::{self, StatusInputs};
 use quorate_node::core::driver::View;
 use quorate_node::health::fitness::FitnessReport;
-use quorate_node::network::ConnectionStatus;
 use quorate_protocol::effects::{ClientReply, EditOutcome, Rejection};
 use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::node::Node;

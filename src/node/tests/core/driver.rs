@@ -3,19 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_disk::state_dir::StateDir;
 use quorate_node::core::driver::Driver;
-use quorate_node::input_sink::InputSink;
-use quorate_node::storage::state_file::{DiskRole, StateWriter};
 use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::{ClientReply, ClientRequest, Input};
 use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::node::Node;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
+use quorate_storage::input_sink::InputSink;
+use quorate_storage::state_file::StateFile;
+use quorate_storage::state_file::{DiskRole, StateWriter};
 use quorate_system::clock;
 use quorate_wire::control::EventReport;
+use quorate_wire::state_metadata::StateMetadata;
 
-use crate::tests::fixtures::{NodeStorage, TestDir, alone};
+use crate::tests::fixtures::{TestDir, alone};
 
 /// The timeout for waits in tests. It is far longer than a single voter needs, so only a failing
 /// test waits this long.
@@ -37,7 +40,7 @@ pub(crate) fn running_from(
     first: Durable,
     prepare: impl FnOnce(&Driver),
 ) -> Arc<Driver> {
-    let store = test_dir.store(first);
+    let store = state_file(test_dir, first);
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
     let driver = Arc::new(Driver::new(node, Default::default(), queue).unwrap());
@@ -64,6 +67,11 @@ pub(crate) fn wait_for(driver: &Driver, code: &str) -> EventReport {
     found.unwrap_or_else(|| panic!("no {code} within {PATIENCE:?}")).as_ref().clone()
 }
 
+fn state_file(test_dir: &TestDir, record: Durable) -> StateFile {
+    let directory = StateDir::make(&test_dir.state_path()).unwrap();
+    StateFile::found(directory, record, StateMetadata::default()).unwrap()
+}
+
 #[test]
 fn a_lone_voter_becomes_master_once_its_vote_is_on_disk() {
     let test_dir = TestDir::new();
@@ -79,7 +87,7 @@ fn a_lone_voter_becomes_master_once_its_vote_is_on_disk() {
 #[test]
 fn a_node_does_not_act_as_master_before_its_vote_is_on_disk() {
     let test_dir = TestDir::new();
-    let store = test_dir.store(alone());
+    let store = state_file(&test_dir, alone());
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
     let driver = Driver::new(node, Default::default(), queue).unwrap();

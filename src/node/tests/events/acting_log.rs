@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use quorate_node::events::acting_log::{self, ActingLog};
 use quorate_node::events::async_writer::LINES_MAX;
-use quorate_node::input_sink::InputSink;
 use quorate_protocol::effects::Input;
 use quorate_protocol::types::{Moment, Term};
+use quorate_storage::input_sink::InputSink;
 use quorate_system::clock;
 
 use crate::tests::core::driver::{PATIENCE, running_with, wait_for};

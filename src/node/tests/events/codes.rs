@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_node::events::{
-    DaemonEvent, EVENTS_KEPT, EventRing, EventStream, FOLLOWER_QUEUE_MAX, Stamp, describe,
+    EVENTS_KEPT, EventRing, EventStream, FOLLOWER_QUEUE_MAX, Stamp, describe,
 };
 use quorate_protocol::effects::{Alarm, ChangeReason, ElectionTiming, Event, StopReason};
 use quorate_protocol::message::VoteRefusal;
 use quorate_protocol::types::Term;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_wire::codes::{Code, Severity};
 
 use crate::tests::fixtures::node;

@@ -7,17 +7,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_node::events::history::{self, History};
-use quorate_node::events::{DaemonEvent, EventRing, Stamp};
+use quorate_node::events::{EventRing, Stamp};
 use quorate_protocol::effects::{ChangeReason, Event, StopReason};
 use quorate_protocol::types::Term;
+use quorate_storage::daemon_event::DaemonEvent;
 use quorate_wire::codes::Code;
 use quorate_wire::control::EventReport;
 use quorate_wire::history::{EventLog, FILE, FILE_BYTES_MAX, OLDER_FILE};
+use test_common::any::Any;
 
 use super::acting_log::MemoryFile;
 use crate::tests::core::driver::PATIENCE;
 use crate::tests::fixtures::{TestDir, node};
-use test_common::any::Any;
 
 /// Runs `work` on an event ring that writes its history to `directory`. Returns all events that
 /// `work` pushed, once the history has been written.

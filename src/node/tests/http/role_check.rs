@@ -12,11 +12,11 @@ use std::time::Duration;
 use quorate_node::core::snapshot::{ConfiguredRole, Snapshot};
 use quorate_node::http::haproxy_agent;
 use quorate_node::http::role_check::{ProbeQuestion, ProbeSnapshot};
-use quorate_node::input_sink::InputSink;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::status::{CurrentRole, StatusSummary};
 use quorate_protocol::types::Term;
+use quorate_storage::input_sink::InputSink;
 use quorate_system::clock;
 
 use crate::tests::core::driver::{PATIENCE, running, wait_for};

@@ -1,8 +1,8 @@
 //! Tests of joining a cluster: which join requests are admitted, given the invitations in
 //! cluster.yaml, and how invitations and tokens are parsed.
 
+use quorate_network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_node::membership::admission::{Admission, decide_admission};
-use quorate_node::network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 use quorate_settings::cluster;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use quorate_node::input_sink::InputSink;
 use quorate_protocol::effects::Input;
 use quorate_protocol::status::CurrentRole;
+use quorate_storage::input_sink::InputSink;
 use quorate_wire::control::{Request, Response};
 use quorate_wire::control_frame;
 use quorate_wire::run_session::RunWhile;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::thread;
 
-use quorate_node::network::tls::{self, Keys};
+use quorate_network::tls::{self, Keys};
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
 use quorate_wire::control::{InviteReport, StatusReport};
 use quorate_wire::frame::Class;

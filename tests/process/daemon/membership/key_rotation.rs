@@ -7,8 +7,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_node::network::next_key::SpareKeys;
-use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_network::next_key::SpareKeys;
+use quorate_network::tls::{self, Keys, PinnedKeys};
 use quorate_protocol::types::NodeId;
 use quorate_settings::cluster;
 use quorate_wire::control::KeyReport;

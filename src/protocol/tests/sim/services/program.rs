@@ -1,7 +1,7 @@
 //! Simulates a `master` hook, or a program under `quorate run --restart`. Neither has a health
 //! probe. Instead, each asks the daemon to step down after repeated failures.
 //!
-//! The pauses between restarts mirror `node/hooks/scheduler.rs` and `cli/commands/run/restarts.rs`.
+//! The pauses between restarts mirror `node/hooks/scheduler.rs` and `run/restarts.rs`.
 
 use core::time::Duration;
 

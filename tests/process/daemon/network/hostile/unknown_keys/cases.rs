@@ -9,7 +9,7 @@ use std::io::Write;
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_network::tls::{self, Keys, PinnedKeys};
 use quorate_protocol::types::NodeId;
 use rcgen::{CertificateParams, CustomExtension, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};

@@ -1,3 +1,0 @@
-//! Tests of setting up a node.
-
-pub(crate) mod init;

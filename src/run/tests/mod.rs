@@ -1,0 +1,3 @@
+//! Tests of the lease client.
+
+mod restarts;
