@@ -51,25 +51,6 @@ pub fn did_you_mean(word: &str, known: &[&str]) -> String {
 /// Returns the edit distance between two words: the number of letters that have to be inserted,
 /// deleted, replaced, or swapped with a neighbour. Only the first 64 letters are compared.
 fn distance(a: &str, b: &str) -> usize {
-    let a: Vec<char> = a.chars().take(64).collect();
-    let b: Vec<char> = b.chars().take(64).collect();
-
-    // `rows[i][j]` is the distance between the first `i` letters of `a` and the first `j` of `b`.
-    let mut rows = vec![(0..=b.len()).collect::<Vec<_>>()];
-    for (i, letter) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, other) in b.iter().enumerate() {
-            let replaced = rows[i][j] + usize::from(letter != other);
-            // Take the cheapest of replacing, deleting and inserting a letter.
-            let mut best = replaced.min(rows[i][j + 1] + 1).min(row[j] + 1);
-            // Two swapped neighbours count as a single edit.
-            if i > 0 && j > 0 && *letter == b[j - 1] && a[i - 1] == *other {
-                best = best.min(rows[i - 1][j - 1] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-
-    rows[a.len()][b.len()]
+    let start = |word: &str| word.chars().take(64).collect::<String>();
+    strsim::osa_distance(&start(a), &start(b))
 }
