@@ -5,8 +5,6 @@
 
 use std::net::IpAddr;
 
-use quorate_system::clock::{MONTHS, parse_http_date};
-
 use super::ClientError;
 use crate::settings::url::Url;
 
@@ -103,38 +101,13 @@ impl CookieJar {
 impl Cookie {
     /// Parses a `Set-Cookie` header from `url` (RFC 6265, sections 5.2 and 5.3).
     fn parse(url: &Url, header: &str, now: u64) -> Option<Self> {
-        let mut parts = header.split(';');
-        let pair = parts.next()?;
+        let pair = header.split(';').next()?;
         if pair.len() > COOKIE_BYTES_MAX + "=".len() || pair.contains(char::is_control) {
             return None;
         }
-        let (name, value) = pair.split_once('=')?;
-        let name = name.trim();
-        if name.is_empty() {
-            return None;
-        }
-
-        // If an attribute is repeated, the last one counts. An expiry that cannot be parsed is
-        // ignored.
-        let mut domain = None;
-        let mut path = None;
-        let mut is_secure = false;
-        let mut expires = None;
-        let mut max_age = None;
-        for part in parts {
-            let (key, value) = part.split_once('=').unwrap_or((part, ""));
-            let value = value.trim();
-            match key.trim().to_ascii_lowercase().as_str() {
-                "domain" if !value.is_empty() => {
-                    domain = Some(value.strip_prefix('.').unwrap_or(value).to_ascii_lowercase());
-                }
-                "path" => path = Some(value).filter(|path| path.starts_with('/')),
-                "secure" => is_secure = true,
-                "expires" => expires = date(value).or(expires),
-                "max-age" => max_age = value.parse().ok().or(max_age),
-                _ => {}
-            }
-        }
+        let parsed = cookie::Cookie::parse(header).ok()?;
+        let domain = parsed.domain().map(str::to_ascii_lowercase);
+        let path = parsed.path().filter(|path| path.starts_with('/'));
 
         // A host may set a cookie for itself or for a parent domain, but not for a top-level domain
         // such as `com`.
@@ -149,16 +122,18 @@ impl Cookie {
         let folder = url.path_only().rsplit_once('/').map(|(folder, _)| folder);
         let folder = folder.filter(|folder| !folder.is_empty());
 
-        // `Max-Age` takes precedence over `Expires`.
-        let expiry = max_age.map(|seconds| now.saturating_add_signed(seconds)).or(expires);
+        // `Max-Age` takes precedence over `Expires`. A date before 1970 is as expired as 1970.
+        let max_age = parsed.max_age().map(|age| now.saturating_add_signed(age.whole_seconds()));
+        let expires =
+            parsed.expires_datetime().map(|at| at.unix_timestamp().try_into().unwrap_or(0));
         Some(Self {
-            name: name.to_owned(),
-            value: value.trim().to_owned(),
+            name: parsed.name().to_owned(),
+            value: parsed.value().to_owned(),
             has_subdomains: domain.as_ref().is_some_and(|it| it.contains('.')),
             domain: domain.unwrap_or_else(|| url.host.clone()),
             path: path.or(folder).unwrap_or("/").to_owned(),
-            is_secure,
-            expiry: expiry.unwrap_or(u64::MAX),
+            is_secure: parsed.secure() == Some(true),
+            expiry: max_age.or(expires).unwrap_or(u64::MAX),
         })
     }
 
@@ -180,69 +155,4 @@ impl Cookie {
 /// Returns whether `host` is a subdomain of `domain`. An IP address is never a subdomain.
 fn is_below(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|it| it.ends_with('.')) && host.parse::<IpAddr>().is_err()
-}
-
-/// Parses a cookie date into seconds since 1970. Its parts may come in any order and with any
-/// separators (RFC 6265, section 5.1.1).
-fn date(text: &str) -> Option<u64> {
-    let mut time = None;
-    let mut day = None;
-    let mut month = None;
-    let mut year = None;
-
-    // A date has four parts: time, day, month and year. Assign each token to the first of these
-    // parts that is still unset and has the right syntax.
-    for token in text.split(|it: char| !it.is_alphanumeric() && it != ':') {
-        let start = token.get(..3).unwrap_or_default();
-        let named_month = MONTHS.iter().find(|month| month.eq_ignore_ascii_case(start));
-
-        if time.is_none()
-            && let Some(found) = time_of_day(token)
-        {
-            time = Some(found);
-        } else if day.is_none()
-            && let Some(found) = leading_number(token, 1, 2)
-        {
-            day = Some(found);
-        } else if month.is_none() && named_month.is_some() {
-            month = named_month;
-        } else if year.is_none() {
-            year = leading_number(token, 2, 4);
-        }
-    }
-
-    let [hour, minute, second] = time?;
-    let day = day?;
-    let month = month?;
-
-    // The RFC maps two-digit years to 1970-2069, and rejects years before 1601. A year from 1601 to
-    // 1969 is valid but precedes the Unix epoch, so it gives time 0.
-    let year = match year? {
-        year @ ..70 => year + 2000,
-        year @ 70..100 => year + 1900,
-        100..1601 => return None,
-        1601..1970 => return Some(0),
-        year => year,
-    };
-
-    // Reuse the parser for HTTP dates. It ignores the weekday, so the placeholder `Day` will do.
-    parse_http_date(&format!("Day, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT"))
-}
-
-/// Parses a token such as `07:28:00` into hour, minute and second.
-fn time_of_day(token: &str) -> Option<[u16; 3]> {
-    let mut parts = token.split(':');
-    let hour = leading_number(parts.next()?, 1, 2)?;
-    let minute = leading_number(parts.next()?, 1, 2)?;
-    let second = leading_number(parts.next()?, 1, 2)?;
-    Some([hour, minute, second])
-}
-
-/// Parses the digits with which `text` begins, if there are `digits_min` to `digits_max` of them.
-fn leading_number(text: &str, digits_min: usize, digits_max: usize) -> Option<u16> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    if !(digits_min..=digits_max).contains(&digits) {
-        return None;
-    }
-    text[..digits].parse().ok()
 }

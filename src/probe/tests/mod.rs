@@ -4,6 +4,7 @@
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
 
 mod codings;
+mod cookies;
 mod harness;
 mod http;
 mod mysql;

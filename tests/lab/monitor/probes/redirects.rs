@@ -39,7 +39,7 @@ fn a_cookie_is_sent_where_its_attributes_allow() {
         ("Path=/x/", "https://www.shop.test/x/y", "https://www.shop.test/x"),
         ("Secure", "https://www.shop.test/a", "http://www.shop.test/a"),
         ("Max-Age=9; Expires=Thu, 01 Jan 1970 00:00:00 GMT", "https://www.shop.test/a", "http://b"),
-        ("Expires=never; Expires=6-Nov-69 8:49:37", "https://www.shop.test/a", "http://b"),
+        ("Expires=06-Nov-69 08:49:37 GMT; Expires=no", "https://www.shop.test/a", "http://b"),
     ] {
         let mut jar = CookieJar::default();
         jar.store(&url("https://www.shop.test/a/b"), &format!(" n = v=1 ; {attributes}"), NOW);
