@@ -3,9 +3,10 @@
 
 use std::time::{Duration, SystemTime};
 
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::{DateTimeParser, DateTimePrinter};
 use quorate_protocol::types::Moment;
 use rustix::time::{ClockId, Timespec, clock_gettime};
-use tz::UtcDateTime;
 
 /// The readings of all clocks, taken at the same time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -80,10 +81,6 @@ pub fn wall_text_of_seconds(wall_ms: u64) -> String {
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
 }
 
-/// The months as HTTP abbreviates them.
-pub const MONTHS: [&str; 12] =
-    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-
 /// Returns the current time as an HTTP date: `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7).
 pub fn http_date() -> String {
     http_date_of(read().wall_ns / 1_000_000_000)
@@ -91,60 +88,15 @@ pub fn http_date() -> String {
 
 /// Formats `seconds` since 1970 as an HTTP date.
 pub(crate) fn http_date_of(seconds: u64) -> String {
-    // The weekdays, indexed by the number of days since 1970-01-01 modulo 7. That day was a
-    // Thursday.
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-
-    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-    let text = humantime::format_rfc3339_seconds(time).to_string();
-
-    // `text` looks like `1994-11-06T08:49:37Z`.
-    let year = &text[0..4];
-    let month = &text[5..7];
-    let day = &text[8..10];
-    let clock = &text[11..19];
-
-    let month = month.parse().ok().and_then(|month: usize| MONTHS.get(month - 1));
-    let month = month.copied().unwrap_or_default();
-    let weekday = usize::try_from(seconds / 86_400 % 7).ok().and_then(|day| DAYS.get(day));
-    let weekday = weekday.copied().unwrap_or_default();
-
-    format!("{weekday}, {day} {month} {year} {clock} GMT")
+    let time = seconds.try_into().ok().and_then(|it| Timestamp::from_second(it).ok());
+    let text = time.and_then(|it| DateTimePrinter::new().timestamp_to_rfc9110_string(&it).ok());
+    text.expect("the wall clock saturates in the year 2554")
 }
 
-/// Parses an HTTP date, and returns the seconds since 1970.
+/// Parses an HTTP date, and returns the seconds since 1970. A wrong weekday is ignored.
 pub fn parse_http_date(text: &str) -> Option<u64> {
-    let [_, day, month, year, clock, "GMT"] = text.split(' ').collect::<Vec<_>>()[..] else {
-        return None;
-    };
-
-    let month = MONTHS.iter().position(|name| *name == month)? + 1;
-    let time = humantime::parse_rfc3339(&format!("{year}-{month:02}-{day}T{clock}Z")).ok()?;
-    Some(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
-}
-
-/// Parses a timestamp that begins with a four-digit year, using the humantime function `parse`.
-///
-/// On 32-bit processors, humantime rejects dates after January 2038 (`max` in its date.rs), but all
-/// nodes must be able to read the same configuration. This function therefore replaces the year by
-/// 1970 (1972 for a leap year) before parsing, and adds the missing years afterwards.
-pub fn parse_in_any_year(
-    text: &str,
-    parse: fn(&str) -> Result<SystemTime, humantime::TimestampError>,
-) -> Option<SystemTime> {
-    let (year, rest) = text.split_at_checked("YYYY".len())?;
-    let year: i32 = year.parse().ok()?;
-
-    // Parse the date as if it were in `early_year`: 1972 if `year` is a leap year, and 1970
-    // otherwise. Both years then have the same calendar, so the result only needs to be shifted by
-    // the time between them.
-    let midnight = |year, month, day| UtcDateTime::new(year, month, day, 0, 0, 0, 0).ok();
-    let is_leap_year = midnight(year, 2, 29).is_some();
-    let early_year = if is_leap_year { 1972 } else { 1970 };
-
-    let early_time = parse(&format!("{early_year}{rest}")).ok()?;
-    let seconds = midnight(year, 1, 1)?.unix_time() - midnight(early_year, 1, 1)?.unix_time();
-    early_time.checked_add(Duration::from_secs(u64::try_from(seconds).ok()?))
+    let time = DateTimeParser::new().relaxed_weekday(true).parse_timestamp(text).ok()?;
+    time.as_second().try_into().ok()
 }
 
 /// Measures elapsed time, including the time during which the machine is suspended.

@@ -3,7 +3,9 @@
 
 use std::{fs, io, iter};
 
-use tz::{TimeZone, UtcDateTime};
+use jiff::civil::date;
+use jiff::tz::{AmbiguousOffset, TimeZone};
+use jiff::{SignedDuration, Timestamp};
 
 /// The longest chain of links that is followed. The limit only guards against a cycle.
 const LINKS_MAX: usize = 8;
@@ -12,7 +14,7 @@ const LINKS_MAX: usize = 8;
 /// A former name, such as `Asia/Calcutta`, is accepted too.
 pub fn named(name: &str) -> Option<TimeZone> {
     if name.eq_ignore_ascii_case("UTC") {
-        return Some(TimeZone::utc());
+        return Some(TimeZone::UTC);
     }
     // Only look the name up in the database, and do not parse it as a POSIX rule. In POSIX syntax,
     // `UTC+2` would surprisingly mean two hours behind UTC.
@@ -30,8 +32,7 @@ pub(crate) fn named_in(directory: &str, name: &str) -> Option<TimeZone> {
         return None;
     }
 
-    let read =
-        |name: &str| TimeZone::from_tz_data(&fs::read(format!("{directory}/{name}")).ok()?).ok();
+    let read = |name: &str| of_file(&format!("{directory}/{name}")).ok();
     if let Some(zone) = read(name) {
         return Some(zone);
     }
@@ -85,19 +86,35 @@ pub fn name_of_process() -> Option<String> {
     names.chain(listed).find(|name| named(name).as_ref() == Some(&zone)).map(str::to_owned)
 }
 
-fn is_utc(zone: &TimeZone) -> bool {
-    zone.as_ref().local_time_types().iter().all(|it| it.ut_offset() == 0)
+pub(crate) fn is_utc(zone: &TimeZone) -> bool {
+    let mut changes = zone.following(Timestamp::MIN);
+    zone.to_offset(Timestamp::MIN).is_zero() && changes.all(|change| change.offset().is_zero())
 }
 
-/// Returns the time zone in an environment variable, which holds either a zone name or a POSIX
-/// rule.
 fn of_variable(variable: &str) -> Option<TimeZone> {
-    let value = std::env::var(variable).ok()?;
-    named(value.trim_start_matches(':')).or_else(|| TimeZone::from_posix_tz(&value).ok())
+    of_setting(&std::env::var(variable).ok()?)
+}
+
+/// Returns the time zone that a value of `TZ` selects (tzset(3)). The value is a zone name or the
+/// path of a file, either of which may follow a colon, or else a POSIX rule.
+pub(crate) fn of_setting(value: &str) -> Option<TimeZone> {
+    let name = value.trim_start_matches(':');
+    if name.starts_with('/')
+        && let Ok(zone) = of_file(name)
+    {
+        return Some(zone);
+    }
+    named(name).or_else(|| TimeZone::posix(value.trim_ascii()).ok())
 }
 
 fn of_machine() -> Option<TimeZone> {
-    TimeZone::from_tz_data(&fs::read("/etc/localtime").ok()?).ok()
+    of_file("/etc/localtime").ok()
+}
+
+/// Reads a file in the format of tzfile(5).
+fn of_file(path: &str) -> io::Result<TimeZone> {
+    // All zones get the same name, so that two zones are equal if their files are.
+    TimeZone::tzif("zone", &fs::read(path)?).map_err(io::Error::other)
 }
 
 /// When the clocks are put back, an hour of local time occurs twice. If `unix_s` lies in the second
@@ -113,30 +130,36 @@ pub fn first_pass(unix_s: u64) -> Option<u64> {
 
 /// Returns the earlier Unix time that had the same local time in `zone` as `unix_s`. There is one
 /// only if `unix_s` lies in the period that is repeated after the clocks are put back.
-fn first_pass_in(zone: &TimeZone, unix_s: u64) -> Option<u64> {
-    const DAY_S: u64 = 24 * 3600;
-
-    // If the clocks were put back within the last day, the offset from UTC has decreased.
-    let (old_offset, _) = offset_at(Some(zone), unix_s.saturating_sub(DAY_S));
-    let (new_offset, _) = offset_at(Some(zone), unix_s);
-    let put_back_s = u64::try_from(old_offset - new_offset).ok()?;
-    if put_back_s == 0 {
-        return None;
-    }
-
-    // Go back by the amount by which the clocks were put back. The result has the same local time
-    // as `unix_s` only if the old offset from UTC still applied then.
-    let first = unix_s.checked_sub(put_back_s)?;
-    let (offset_at_first, _) = offset_at(Some(zone), first);
-    (offset_at_first == old_offset).then_some(first)
+pub(crate) fn first_pass_in(zone: &TimeZone, unix_s: u64) -> Option<u64> {
+    let time = timestamp(unix_s);
+    let first = zone.to_ambiguous_timestamp(zone.to_datetime(time)).earlier().ok()?;
+    if first < time { first.as_second().try_into().ok() } else { None }
 }
 
 /// Returns the offset of `zone` from UTC at `unix_s`, in seconds, and the zone's abbreviation at
 /// that time. Falls back to UTC if there is no zone, or if it has no abbreviation for that time.
-pub fn offset_at(zone: Option<&TimeZone>, unix_s: u64) -> (i32, &str) {
-    let local = zone.and_then(|zone| zone.find_local_time_type(unix_s.try_into().ok()?).ok());
-    let named = local.filter(|it| !it.time_zone_designation().is_empty());
-    named.map_or((0, "UTC"), |it| (it.ut_offset(), it.time_zone_designation()))
+pub fn offset_at(zone: Option<&TimeZone>, unix_s: u64) -> (i32, String) {
+    let local = zone.map(|zone| zone.to_offset_info(timestamp(unix_s)));
+    let named = local.filter(|it| !it.abbreviation().is_empty());
+    named.map_or((0, "UTC".into()), |it| (it.offset().seconds(), it.abbreviation().into()))
+}
+
+/// Returns the offset of `zone` from UTC, in seconds, when its clocks show `local_s` seconds since
+/// 1970. If daylight saving time skips or repeats that time, the offset before the change applies.
+pub fn offset_at_local(zone: &TimeZone, local_s: u64) -> i32 {
+    let since_1970 = SignedDuration::from_secs(local_s.try_into().unwrap_or(i64::MAX));
+    let local = date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since_1970);
+    match zone.to_ambiguous_timestamp(local).offset() {
+        AmbiguousOffset::Unambiguous { offset }
+        | AmbiguousOffset::Gap { before: offset, .. }
+        | AmbiguousOffset::Fold { before: offset, .. } => offset.seconds(),
+    }
+}
+
+/// Converts `unix_s` to a timestamp. The result saturates near the end of the year 9999.
+fn timestamp(unix_s: u64) -> Timestamp {
+    let time = unix_s.try_into().ok().and_then(|it| Timestamp::from_second(it).ok());
+    time.unwrap_or(Timestamp::MAX)
 }
 
 /// Returns the machine's offsets from UTC, in seconds, in mid-January and in mid-July of this year.
@@ -144,17 +167,15 @@ pub fn offset_at(zone: Option<&TimeZone>, unix_s: u64) -> (i32, &str) {
 /// The zone comes from /etc/localtime, and is UTC if that file is missing. `TZ` is ignored, because
 /// the result must be the zone that cron uses, and cron does not share this process's environment.
 pub fn offsets() -> io::Result<[i32; 2]> {
-    let zone = match fs::read("/etc/localtime") {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => TimeZone::utc(),
-        data => TimeZone::from_tz_data(&data?).map_err(io::Error::other)?,
+    let zone = match of_file("/etc/localtime") {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => TimeZone::UTC,
+        zone => zone?,
     };
 
-    let now = i64::try_from(super::clock::read().wall_ns / 1_000_000_000).unwrap_or(0);
-    let year = UtcDateTime::from_timespec(now, 0).map_err(io::Error::other)?.year();
-
-    let offset = |month| -> Result<i32, tz::TzError> {
-        let time = UtcDateTime::new(year, month, 15, 0, 0, 0, 0)?.unix_time();
-        Ok(zone.find_local_time_type(time)?.ut_offset())
+    let year = TimeZone::UTC.to_datetime(timestamp(super::clock::wall_ms() / 1000)).year();
+    let offset = |month| {
+        let time = TimeZone::UTC.to_timestamp(date(year, month, 15).at(0, 0, 0, 0));
+        time.map(|time| zone.to_offset(time).seconds()).map_err(io::Error::other)
     };
-    Ok([offset(1).map_err(io::Error::other)?, offset(7).map_err(io::Error::other)?])
+    Ok([offset(1)?, offset(7)?])
 }

@@ -179,12 +179,6 @@ fn unix_s(date: &str, zone: &str) -> Result<Option<u64>, String> {
     let local = as_utc.and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
     let local = local.ok_or_else(|| format!("`{date}` is not a date and a time"))?.as_secs();
 
-    // The zone's offset can only be looked up for a UTC time, but only the local time is known. So
-    // look it up twice. The first lookup treats the local time as UTC, and yields an estimate of
-    // the UTC time. The second lookup uses that estimate. Its result can differ near a daylight
-    // saving time change.
-    let (first_offset_s, _) = time_zone::offset_at(Some(&zone), local);
-    let first_guess = local.saturating_add_signed(-i64::from(first_offset_s));
-    let (offset_s, _) = time_zone::offset_at(Some(&zone), first_guess);
+    let offset_s = time_zone::offset_at_local(&zone, local);
     Ok(Some(local.saturating_add_signed(-i64::from(offset_s))))
 }

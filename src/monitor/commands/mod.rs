@@ -266,8 +266,7 @@ impl ReportPeriod {
 
 /// Returns the start of the month `YYYY-MM`, in milliseconds since 1970.
 fn start_of(month: &str) -> Option<u64> {
-    let start =
-        clock::parse_in_any_year(&format!("{month}-01T00:00:00Z"), humantime::parse_rfc3339)?;
+    let start = quorate_settings::time::parse(&format!("{month}-01T00:00:00Z"))?;
     Some(start.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs() * 1000)
 }
 

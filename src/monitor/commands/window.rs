@@ -4,6 +4,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use jiff::tz::TimeZone;
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::command::{Parsed, action};
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
@@ -14,7 +15,6 @@ use quorate_settings::yaml_edit::{YamlEdit, YamlValue, entries};
 use quorate_settings::{spelling, time};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
-use tz::TimeZone;
 
 use crate::settings::silences::SILENCE;
 use crate::settings::{self, local_zone, review};
@@ -222,13 +222,13 @@ fn split_zone(text: &str) -> (&str, LocalZone) {
     if let Some((local, name)) = text.rsplit_once(' ')
         && let Some(zone) = find_zone(name)
     {
-        return (local, LocalZone(Some(zone)));
+        return (local, LocalZone(zone));
     }
-    (text, LocalZone(time_zone::of_process()))
+    (text, LocalZone(time_zone::of_process().unwrap_or(TimeZone::UTC)))
 }
 
-/// A time zone for converting local times to milliseconds since 1970. `None` means UTC.
-struct LocalZone(Option<TimeZone>);
+/// A time zone for converting local times to milliseconds since 1970.
+struct LocalZone(TimeZone);
 
 impl LocalZone {
     /// Returns the first occurrence of the time of day `time` after `after_ms`.
@@ -251,15 +251,10 @@ impl LocalZone {
     }
 
     /// Converts a local date and time, such as `2027-03-01 22:00`. Returns `None` if it is invalid,
-    /// or does not exist in this zone.
+    /// or does not exist in this zone. A time that occurs twice means its first occurrence.
     fn date_and_time(&self, local: &str) -> Option<u64> {
         let as_if_utc = with_offset(&format!("{local}Z"))?;
-
-        // The UTC time is `as_if_utc` minus the zone's offset. But the offset can only be looked up
-        // for a UTC time. So look it up twice: first at `as_if_utc`, which yields an estimate of
-        // the UTC time, and then at that estimate.
-        let estimate = as_if_utc.checked_add_signed(-self.offset_ms(as_if_utc))?;
-        let offset_ms = self.offset_ms(estimate);
+        let offset_ms = i64::from(time_zone::offset_at_local(&self.0, as_if_utc / 1000)) * 1000;
         let unix_ms = as_if_utc.checked_add_signed(-offset_ms)?;
 
         if self.offset_ms(unix_ms) != offset_ms {
@@ -272,7 +267,7 @@ impl LocalZone {
 
     /// Returns how far the zone is ahead of UTC at `unix_ms`.
     fn offset_ms(&self, unix_ms: u64) -> i64 {
-        let (offset_s, _) = time_zone::offset_at(self.0.as_ref(), unix_ms / 1000);
+        let (offset_s, _) = time_zone::offset_at(Some(&self.0), unix_ms / 1000);
         i64::from(offset_s) * 1000
     }
 }

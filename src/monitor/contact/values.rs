@@ -124,6 +124,6 @@ impl Wording<'_> {
         // Add the zone's offset, and format the result as if it were UTC. Then replace the `T` and
         // `Z` of RFC 3339 by spaces, and append the zone's name.
         let shifted = WallTime(time.0.saturating_add_signed(i64::from(offset_s) * 1000));
-        phrases::time(shifted).replace(['T', 'Z'], " ") + name
+        phrases::time(shifted).replace(['T', 'Z'], " ") + &name
     }
 }

@@ -19,6 +19,7 @@
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::mutant::{MonitorRule, keeps};
 use quorate_alerting::policy::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
@@ -26,7 +27,6 @@ use quorate_alerting::record::{NoticeKind, Subject};
 use quorate_protocol::text::{one_line, shortened};
 use quorate_protocol::time::WallTime;
 use quorate_settings::cluster::hash;
-use tz::TimeZone;
 
 use super::phrases::{self, VALUE_BYTES_MAX, name, rounded, verb};
 use super::{SendContext, SendPurpose};

@@ -2,21 +2,23 @@
 //! database.
 
 use std::collections::BTreeSet;
+use std::iter;
 
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use quorate_alerting::record::WHOLE_CLUSTER;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_system::time_zone;
-use tz::{TimeZone, UtcDateTime};
 
 use crate::settings::Monitoring;
 use crate::settings::silences::{Window, WindowTime};
 use crate::settings::window_time::{Days, Recurrence};
 
-const DAY_S: i64 = 86_400;
 /// An upper bound on the number of days between two occurrences of a schedule. The rarest schedule
 /// is "the fifth Sunday of the month", which can skip about four months.
-const GAP_DAYS_MAX: i64 = 125;
+const GAP_DAYS_MAX: usize = 125;
 
 /// The maintenance windows of one revision of cluster.yaml.
 #[derive(Debug, Default)]
@@ -74,7 +76,7 @@ impl Windows {
 
 fn zone_of(window: &Window) -> Result<TimeZone, String> {
     let WindowTime::Recurring(Recurrence { zone, .. }) = &window.time else {
-        return Ok(TimeZone::utc());
+        return Ok(TimeZone::UTC);
     };
     time_zone::named(zone).ok_or_else(|| {
         format!(
@@ -91,30 +93,30 @@ fn occurrence(time: &WindowTime, zone: &TimeZone, now: WallTime) -> Option<(Wall
         WindowTime::Once(from, until) => return (now < *until).then_some((*from, *until)),
         WindowTime::Recurring(recurrence) => recurrence,
     };
-    // Days are counted since 1970. `today` is in UTC, so the local date may differ by one day.
-    let today = i64::try_from(now.0 / 1000).ok()? / DAY_S;
-    let wall = |seconds| Some(WallTime(u64::try_from(seconds).ok()?.checked_mul(1000)?));
+    // `today` is in UTC, so the local date may differ by one day.
+    let now_s = i64::try_from(now.0 / 1000).ok()?;
+    let today = TimeZone::UTC.to_datetime(Timestamp::from_second(now_s).ok()?).date();
+    let yesterday = today.yesterday().ok()?;
 
     // An occurrence that began before yesterday may still be running. Only the latest of these
     // matters, because it ends last, so search backwards for its start day. If every day is an end
-    // day (`Days::ALL`), an occurrence lasts at most a day, and looking back two days is enough.
-    let lookback_days = if *end_days == Days::ALL { 2 } else { GAP_DAYS_MAX };
-    let earlier = (today - lookback_days..=today - 2).rfind(|day| is_among(*days, *day));
+    // day (`Days::ALL`), an occurrence lasts at most a day, and looking back one more is enough.
+    let lookback_days = if *end_days == Days::ALL { 1 } else { GAP_DAYS_MAX - 1 };
+    let backwards = iter::successors(yesterday.yesterday().ok(), |day| day.yesterday().ok());
+    let earlier = backwards.take(lookback_days).find(|day| is_among(*days, *day));
     // Also consider the occurrences that begin between yesterday and eight days from today. The
     // local date can be a day behind or ahead of `today`, so this range covers the coming week in
     // every time zone.
-    let starts = (today - 1..=today + 8).filter(|day| is_among(*days, *day));
+    let starts = days_from(yesterday).take(10).filter(|day| is_among(*days, *day));
 
     earlier.into_iter().chain(starts).find_map(|day| {
         // If the end time is not after the start time, as in 22:00-02:00, the window ends on the
         // next day at the earliest.
-        let earliest_end = if until_s <= from_s { day + 1 } else { day };
+        let earliest_end = if until_s <= from_s { day.tomorrow().ok()? } else { day };
         let end = end_day(*end_days, day, earliest_end)?;
 
-        let (earliest_from, _) = instants(zone, day * DAY_S + from_s)?;
-        let (_, latest_until) = instants(zone, end * DAY_S + until_s)?;
-        let from = wall(earliest_from)?;
-        let until = wall(latest_until)?;
+        let (from, _) = instants(zone, day, *from_s)?;
+        let (_, until) = instants(zone, end, *until_s)?;
         (now < until).then_some((from, until))
     })
 }
@@ -122,56 +124,45 @@ fn occurrence(time: &WindowTime, zone: &TimeZone, now: WallTime) -> Option<(Wall
 /// Returns the day on which a maintenance window ends that began on the day `start`. This is the
 /// first day from `earliest` on that matches `end_days`. If the window should end on the 31st and
 /// the month is too short, it ends on the first of the next month.
-fn end_day(end_days: Days, start: i64, earliest: i64) -> Option<i64> {
-    (earliest..earliest + GAP_DAYS_MAX)
+fn end_day(end_days: Days, start: Date, earliest: Date) -> Option<Date> {
+    days_from(earliest)
+        .take(GAP_DAYS_MAX)
         .find(|&day| is_among(end_days, day) || (day > start && follows_gap(end_days, day)))
 }
 
-/// Returns the date of `day`, which counts days since 1970.
-fn date_of(day: i64) -> Option<UtcDateTime> {
-    UtcDateTime::from_timespec(day * DAY_S, 0).ok()
+fn days_from(first: Date) -> impl Iterator<Item = Date> {
+    iter::successors(Some(first), |day| day.tomorrow().ok())
 }
 
 /// Returns whether `day` is the first of a month, and the previous month contained none of `days`.
 /// For example, if `days` is "the 31st", this is true for May 1, because April has no 31st.
-fn follows_gap(days: Days, day: i64) -> bool {
-    let month_day = |day| date_of(day).map_or(0, |it| i64::from(it.month_day()));
-    if month_day(day) != 1 {
+fn follows_gap(days: Days, day: Date) -> bool {
+    if day.day() != 1 {
         return false;
     }
 
-    let previous_month_len = month_day(day - 1);
-    !(day - previous_month_len..day).any(|it| is_among(days, it))
+    let Ok(previous_day) = day.yesterday() else { return false };
+    let mut previous_month = days_from(previous_day.first_of_month()).take_while(|it| *it < day);
+    !previous_month.any(|it| is_among(days, it))
 }
 
-/// Returns whether `day`, which counts days since 1970, is one of `days`.
-fn is_among(days: Days, day: i64) -> bool {
-    if days == Days::ALL {
-        return true;
-    }
-    let Some(date) = date_of(day) else { return false };
-
-    // Compute the length of the month from its "day 32", which always falls into the next month.
-    // For example, April 32 is May 2, so April has 30 days.
-    let day_32 = date_of(day - i64::from(date.month_day()) + 32);
-    let month_len = 32 - day_32.map_or(1, |it| it.month_day());
-
-    // `week_day` is 0 for Sunday, whereas `contains` expects 0 for Monday.
-    days.contains(usize::from(date.week_day() + 6) % 7, date.month_day(), month_len)
+fn is_among(days: Days, day: Date) -> bool {
+    let weekday = day.weekday().to_monday_zero_offset().unsigned_abs();
+    days == Days::ALL
+        || days.contains(
+            weekday.into(),
+            day.day().unsigned_abs(),
+            day.days_in_month().unsigned_abs(),
+        )
 }
 
-/// Returns the earliest and the latest Unix time that the local time `local_s` can mean. They
+/// Returns the earliest and the latest time that `second_of_day` on `day` can mean in `zone`. They
 /// differ if a daylight saving change repeats or skips that local time. A maintenance window starts
 /// at the earlier time and ends at the later one, so that it is never cut short.
-fn instants(zone: &TimeZone, local_s: i64) -> Option<(i64, i64)> {
-    // `to_utc` converts `local_s` to UTC, using the zone's offset at the Unix time `at`.
-    let to_utc = |at| Some(local_s - i64::from(zone.find_local_time_type(at).ok()?.ut_offset()));
+fn instants(zone: &TimeZone, day: Date, second_of_day: i64) -> Option<(WallTime, WallTime)> {
+    let local = day.at(0, 0, 0, 0).checked_add(SignedDuration::from_secs(second_of_day)).ok()?;
+    let time = zone.to_ambiguous_timestamp(local);
 
-    // Near a daylight saving change, either of two UTC offsets may apply. So compute one result
-    // starting from the offset of the day before, and one from that of the day after. In each line,
-    // the inner `to_utc` estimates the UTC time, and the outer one converts with the offset in
-    // force at that time.
-    let one = to_utc(to_utc(local_s - DAY_S)?)?;
-    let other = to_utc(to_utc(local_s + DAY_S)?)?;
-    Some((one.min(other), one.max(other)))
+    let wall = |time: Timestamp| time.as_millisecond().try_into().ok().map(WallTime);
+    Some((wall(time.earlier().ok()?)?, wall(time.later().ok()?)?))
 }

@@ -1,5 +1,5 @@
 //! Cron schedules of `beat` checks, which expect a report from each run of an external job. The
-//! `croner` crate parses and evaluates the expressions, and `tz-rs` supplies the time zones.
+//! `croner` crate parses and evaluates the expressions, and `jiff` supplies the time zones.
 //!
 //! A daylight saving change skips or repeats an hour, and schedulers differ in how they handle
 //! that. A check expects a report only if the job's scheduler is certain to start the job. The
@@ -15,19 +15,18 @@
 //! does not expect a second report from such a job, because the job may be wrapped in `quorate run
 //! --once`, which skips the second run.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
-use croner::{CivilDateTime, Cron, CronDateTime, CronError, Resolution, Weekday};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use quorate_alerting::checks::beats::{BeatSchedule, Calendar, JobScheduler};
 use quorate_alerting::config::MonitorConfig;
 use quorate_protocol::time::WallTime;
 use quorate_settings::duration::LONGEST;
-use tz::datetime::FoundDateTimeKind;
-use tz::{DateTime, TimeZone};
 
 use super::window_time::is_zone;
 
@@ -61,7 +60,7 @@ pub(super) fn read(
     let schedule = BeatSchedule { expression, zone, scheduler, calendar: None };
 
     // Validate the expression in UTC. The real time zone is only loaded later, by `set_zones`.
-    let in_utc = CronCalendar::new(&schedule, Arc::new(TimeZone::utc()));
+    let in_utc = CronCalendar::new(&schedule, TimeZone::UTC);
     let in_utc = in_utc.ok_or_else(|| describe_error(&words))?;
 
     // Find the shortest interval among the first few runs.
@@ -83,7 +82,7 @@ pub(crate) fn set_zones(
     let mut zones = BTreeMap::new();
     for schedule in config.checks.values_mut().filter_map(|it| it.beat.schedule.as_mut()) {
         let name = &schedule.zone;
-        let zone = zones.entry(name.clone()).or_insert_with(|| find(name).map(Arc::new));
+        let zone = zones.entry(name.clone()).or_insert_with(|| find(name));
         if let Some(calendar) = zone.clone().and_then(|zone| CronCalendar::new(schedule, zone)) {
             schedule.calendar = Some(Arc::new(calendar));
         }
@@ -150,14 +149,14 @@ fn describe_invalid_field(fields: &[&str]) -> String {
 #[derive(Debug)]
 struct CronCalendar {
     cron: Cron,
-    zone: Arc<TimeZone>,
+    zone: TimeZone,
     /// What happens to a run whose time is skipped by a daylight saving change. If true, it is due
     /// right after the skipped hour. If false, it is left out.
     catches_up: bool,
 }
 
 impl CronCalendar {
-    fn new(schedule: &BeatSchedule, zone: Arc<TimeZone>) -> Option<Self> {
+    fn new(schedule: &BeatSchedule, zone: TimeZone) -> Option<Self> {
         let BeatSchedule { expression, scheduler, .. } = schedule;
         let fields: Vec<_> = expression.split_whitespace().collect();
         let (minute, hour) = match fields[..] {
@@ -182,7 +181,8 @@ impl CronCalendar {
 
 impl Calendar for CronCalendar {
     fn next_after(&self, time: WallTime) -> Option<WallTime> {
-        let from = ZonedTime::at(i64::try_from(time.0 / 1000).ok()?, &self.zone)?;
+        let from = Timestamp::from_second(i64::try_from(time.0 / 1000).ok()?).ok()?;
+        let from = from.to_zoned_datetime(self.zone.clone());
         let after = |time: &_| self.cron.find_next_occurrence(time, false).ok();
         let is_due =
             |time: &_| self.catches_up || matches!(self.cron.is_time_matching(time), Ok(true));
@@ -194,72 +194,6 @@ impl Calendar for CronCalendar {
         // Do this only once. A loop would never end for a schedule whose times are all skipped.
         let first = after(&from)?;
         let next = if is_due(&first) { first } else { after(&first)? };
-        Some(WallTime(u64::try_from(next.unix_s).ok()?.checked_mul(1000)?))
-    }
-}
-
-/// An instant together with its local date and time, in the form that croner needs.
-#[derive(Clone)]
-struct ZonedTime<'a> {
-    unix_s: i64,
-    civil: CivilDateTime,
-    weekday: Weekday,
-    zone: &'a TimeZone,
-}
-
-impl<'a> ZonedTime<'a> {
-    fn at(unix_s: i64, zone: &'a TimeZone) -> Option<Self> {
-        let local = DateTime::from_timespec(unix_s, 0, zone.as_ref()).ok()?;
-        let month = u32::from(local.month());
-        let day = u32::from(local.month_day());
-        let hour = u32::from(local.hour());
-        let minute = u32::from(local.minute());
-        let second = u32::from(local.second());
-        let weekday = u32::from(local.week_day());
-
-        let civil =
-            CivilDateTime::from_ymd_hms_opt(local.year(), month, day, hour, minute, second)?;
-        Some(Self { unix_s, civil, weekday: Weekday::from_days_from_sunday(weekday), zone })
-    }
-}
-
-impl CronDateTime for ZonedTime<'_> {
-    fn to_civil(&self) -> CivilDateTime {
-        self.civil
-    }
-
-    fn civil_weekday(&self) -> Weekday {
-        self.weekday
-    }
-
-    fn resolve_civil(&self, civil: CivilDateTime) -> Result<Resolution<Self>, CronError> {
-        let to_u8 = |field: u32| u8::try_from(field).unwrap_or(u8::MAX);
-        let month = to_u8(civil.month());
-        let day = to_u8(civil.day());
-        let hour = to_u8(civil.hour());
-        let minute = to_u8(civil.minute());
-        let second = to_u8(civil.second());
-
-        let found =
-            DateTime::find(civil.year(), month, day, hour, minute, second, 0, self.zone.as_ref());
-        let found = found.map_err(|_| CronError::InvalidTime)?.into_inner();
-        let mut instants = found.iter().filter_map(|kind| match kind {
-            FoundDateTimeKind::Normal(time) => Self::at(time.unix_time(), self.zone),
-            FoundDateTimeKind::Skipped { .. } => None,
-        });
-
-        Ok(match (instants.next(), instants.next()) {
-            (Some(earlier), Some(later)) => Resolution::Ambiguous(earlier, later),
-            (Some(only), None) => Resolution::Single(only),
-            (None, _) => Resolution::Gap,
-        })
-    }
-
-    fn checked_add_seconds(&self, seconds: i64) -> Option<Self> {
-        Self::at(self.unix_s.checked_add(seconds)?, self.zone)
-    }
-
-    fn cmp_instant(&self, other: &Self) -> Ordering {
-        self.unix_s.cmp(&other.unix_s)
+        Some(WallTime(next.timestamp().as_millisecond().try_into().ok()?))
     }
 }

@@ -16,6 +16,7 @@ mod yaml_edit;
 mod probes;
 mod saved;
 mod service;
+mod time;
 mod values;
 
 use test_common::documents::{SHOP, assert_refused, refusal, shop_with};
