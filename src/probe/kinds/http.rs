@@ -16,6 +16,7 @@ use crate::settings::expect::Expectation;
 use crate::settings::probes::HttpProbe;
 use crate::settings::secret::{Login, Secret};
 use crate::settings::url::Url;
+use crate::settings::value_test::{Pattern, ValueTest};
 
 /// The start of the warning that the final response has come from another host. The final address
 /// follows it.
@@ -26,9 +27,6 @@ const PHASES: &str = "probe_http_duration_seconds";
 /// The number of transcript lines that describe the first request and its response, before any
 /// redirect.
 const FIRST_EXCHANGE_LINES: usize = 3;
-/// The value of `uncertain_from` if the charset is entirely unknown, so that not even ASCII is
-/// reliable.
-const ALL_UNCERTAIN: char = '\0';
 
 pub(super) fn probe(
     client: Client<'_>,
@@ -289,13 +287,11 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     let text = charset::decode(std::mem::take(&mut evidence.answer), &response.media_type());
     evidence.answer = text.utf8;
 
-    if let Some(uncertain_from) = text.uncertain_from
-        && depends_on_charset(expect, &evidence.answer, uncertain_from)
+    if let Some(doubt) = text.doubt
+        && (doubt.affects_ascii || depends_on_charset(expect, &evidence.answer))
     {
-        evidence.unread.get_or_insert(ClientError::limit(
-            "the body is in an unknown charset, or not in the declared one",
-            "have the server declare one that browsers know",
-        ));
+        let advice = "have the server name the true charset in `Content-Type`";
+        evidence.unread.get_or_insert(ClientError::limit(doubt.cause, advice));
     }
 
     // A garbled body never contains the text that is searched for. That would wrongly satisfy a
@@ -308,33 +304,29 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     }
 }
 
-/// Returns whether a wrongly decoded character in the body, `answer`, could change the result of
-/// `expect`. Characters with a code point of `uncertain_from` or higher may have been decoded
-/// wrongly.
-fn depends_on_charset(expect: &Expectation, answer: &[u8], uncertain_from: char) -> bool {
-    if uncertain_from == ALL_UNCERTAIN {
-        return true;
-    }
-
-    // A character is uncertain if it may have been decoded wrongly. If a forbidden text contains
-    // such a character, the search could miss that text even if it is in the body.
-    let is_uncertain = |character: char| character >= uncertain_from;
-    if expect.absent.iter().any(|text| text.contains(is_uncertain))
-        || expect.not_matches.iter().any(|pattern| pattern.to_string().contains(is_uncertain))
-    {
-        return true;
-    }
-
-    // The search could also miss a required text whose characters were decoded wrongly. That is the
-    // server's fault, unless quorate had to guess the charset. quorate always guesses Windows-1252,
-    // whereas a browser may guess correctly and show the text.
-    let is_guessed = uncertain_from == charset::BEYOND_GUESS;
-    if !is_guessed {
-        return false;
-    }
+/// Returns whether the result of `expect` could be different if the characters outside ASCII in the
+/// body, `answer`, were decoded wrongly. A required text that has been found is not in doubt.
+fn depends_on_charset(expect: &Expectation, answer: &[u8]) -> bool {
     let answer = String::from_utf8_lossy(answer);
-    expect.body.iter().any(|text| text.contains(is_uncertain) && !answer.contains(text))
-        || expect.matches.iter().any(|pattern| pattern.to_string().contains(is_uncertain))
+    expect.body.iter().any(|text| !text.is_ascii() && !answer.contains(text))
+        || expect.absent.iter().any(|text| !text.is_ascii())
+        || expect.matches.iter().chain(&expect.not_matches).any(is_pattern_beyond_ascii)
+        || expect
+            .json
+            .iter()
+            .any(|(pointer, test)| !pointer.is_ascii() || is_test_beyond_ascii(test))
+}
+
+/// Returns whether `pattern` may name a character outside ASCII, literally or by its number.
+fn is_pattern_beyond_ascii(pattern: &Pattern) -> bool {
+    let source = pattern.to_string();
+    !source.is_ascii() || ["\\x", "\\u", "\\U"].iter().any(|escape| source.contains(escape))
+}
+
+/// Returns whether a condition of `test` may name a character outside ASCII.
+fn is_test_beyond_ascii(test: &ValueTest) -> bool {
+    test.is.iter().chain(&test.not).chain(&test.contains).any(|text| !text.is_ascii())
+        || test.matches.iter().chain(&test.not_matches).any(is_pattern_beyond_ascii)
 }
 
 /// Returns whether `response` contains only a part of the body (RFC 9110, sections 14.4 and

@@ -250,41 +250,6 @@ fn a_text_does_not_count_as_absent_if_the_page_is_not_encoded_as_declared() {
 }
 
 #[test]
-fn the_charset_comes_from_the_byte_order_mark_then_the_header_then_the_page() {
-    let html = "text/html";
-    // The word "сбой" in the charset KOI8-R.
-    let koi8 = &b"\xd3\xc2\xcf\xca"[..];
-    let pragma = "<META content='text/html; charset = koi8-r' http-equiv=Content-Type>";
-    // Only the last of these charset declarations is valid.
-    let decoys = "<!-- <meta charset=gbk> --><a title='<meta charset=gbk>'><meta content=\
-                  'charset=gbk'><meta charset=nonsense><meta/charset=\"KOI8-R\"/>";
-    let late = format!("<style>{}</style><meta charset=koi8-r>", " ".repeat(2000));
-
-    // Each case has the content type, the start of the body, some encoded bytes, and a text that
-    // the decoded body must contain.
-    for (media_type, start, bytes, text) in [
-        ("text/html; charset=koi8-r", "", &b"\xff\xfe\xfc\0"[..], "ü"),
-        ("application/json", "", b"\xfe\xff\0\xfc", "ü"),
-        ("text/html; Charset=\"KOI8-R\"", "<meta charset=gbk>", koi8, "сбой"),
-        ("text/plain;charset=ISO-8859-1", "", b"\x80\xfc", "€ü"),
-        ("text/plain; charset=Shift_JIS", "", b"\x8f\xe1\x8a\x51", "障害"),
-        (html, pragma, koi8, "сбой"),
-        (html, decoys, koi8, "сбой"),
-        (html, &late, koi8, "сбой"),
-        (html, "<meta charset=utf-16>", "ü".as_bytes(), "ü"),
-        ("application/xml", "<?xml version='1.0' encoding='koi8-r'?>", koi8, "сбой"),
-        ("text/plain", "<meta charset=koi8-r>", b"\xfc", "ü"),
-        (html, "grün ", b"\xff", "grün"),
-        ("text/html; charset=ISO-8859-1", "", "ü".as_bytes(), "ü"),
-    ] {
-        let header = format!("Content-Type: {media_type}");
-        let body = [start.as_bytes(), bytes].concat();
-        probed(&header, &body, text).up("200");
-        probed(&header, &body, &format!("{{absent: {text}}}")).down("contains");
-    }
-}
-
-#[test]
 fn an_endless_body_is_read_only_until_the_result_is_known_but_a_hanging_page_is_down() {
     // Probes a server whose response never ends. The server sends `data: fine` in two pieces. It
     // then sends `more` again and again, or just keeps the connection open if `more` is empty.
