@@ -47,29 +47,19 @@ pub fn read_text(input: impl Read, file: &str) -> Result<String, ReadError> {
 
 /// Decodes `bytes` into text that has no byte-order mark and whose lines end with `\n`.
 pub fn text(bytes: impl Into<Vec<u8>>, file: &str) -> Result<String, ConfigError> {
-    decoded(bytes.into(), file).map(unix_line_ends).map(repaired)
+    decoded(bytes.into(), file).map(unix_line_ends).map(indented_with_spaces)
 }
 
-/// Repairs what editors and web pages add to YAML: Markdown code fences, tabs as indentation, and
-/// no-break spaces. Line numbers are preserved.
-///
-/// The repaired text is returned only if the original is broken and the repair makes it valid YAML.
-/// Otherwise `text` is returned unchanged.
-fn repaired(text: String) -> String {
-    let candidate: String = text.split_inclusive('\n').map(repaired_line).collect();
-    if candidate == text {
-        return text;
-    }
-
-    // The text needs repair if it is invalid YAML, or if a line is indented with no-break spaces.
-    // The YAML parser may accept no-break spaces, but takes them as part of the key.
-    let is_broken = text.contains("\n\u{a0}") || yaml::read(&text, "").is_err();
-    if !is_broken {
+/// Replaces the tabs in the indentation of `text`, which YAML forbids. `text` is returned unchanged
+/// unless it is invalid YAML and the replacement makes it valid.
+fn indented_with_spaces(text: String) -> String {
+    let candidate: String = text.split_inclusive('\n').map(without_leading_tabs).collect();
+    if candidate == text || yaml::read(&text, "").is_ok() {
         return text;
     }
     let Ok(tree) = yaml::read(&candidate, "") else { return text };
 
-    // Do not repair a tab-separated table, because a leading tab there marks an empty first cell
+    // Do not change a tab-separated table, because a leading tab there marks an empty first cell
     // and is not indentation. The text counts as such a table if it has a tab inside a line and
     // parses as one long YAML string.
     let is_table = text.lines().any(|line| line.trim().contains('\t'))
@@ -77,12 +67,18 @@ fn repaired(text: String) -> String {
     if is_table { text } else { candidate }
 }
 
-/// Returns `line` with ordinary spaces in its indentation and after `:` and `-`. A Markdown code
-/// fence becomes an empty line.
-fn repaired_line(line: &str) -> String {
-    let content = line.trim_start_matches([' ', '\t', NO_BREAK]);
-    if content.starts_with("```") {
-        return "\n".to_owned();
+/// Returns `line` with two spaces for each tab in its indentation. That is the width of the `- `
+/// that starts a list item.
+fn without_leading_tabs(line: &str) -> String {
+    let content = line.trim_start_matches([' ', '\t']);
+    line[..line.len() - content.len()].replace('\t', "  ") + content
+}
+
+/// Rejects a no-break space in the indentation of a line, or after its dash or key. YAML may accept
+/// it there, but as a part of a key or a value, so the file would not mean what it shows.
+pub(super) fn refuse_no_break_spaces(text: &str, file: &str) -> Result<(), ConfigError> {
+    if !text.contains(NO_BREAK) {
+        return Ok(());
     }
 
     for (index, line) in text.lines().enumerate() {

@@ -146,6 +146,9 @@ impl<'a> Source<'a> {
     /// Returns the top-level mapping, which may contain only the keys that `known` declares.
     pub(super) fn table(&self, known: &'static Mapping) -> Result<Table<'_>, ConfigError> {
         self.top.set(known);
+        if self.strictness == Strictness::Strict {
+            super::decode::refuse_no_break_spaces(self.typed.text(), self.file)?;
+        }
         if *self.tree() == YamlNode::Nothing {
             let message = "the file is empty, or contains only comments";
             return Err(ConfigError::new(self.file, message).hint(format!(

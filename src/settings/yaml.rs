@@ -371,6 +371,11 @@ const CANNOT_START: &str = "cannot start any token";
 /// Converts an error of the YAML parser to a `ConfigError`, with its position and a hint about the
 /// likely cause.
 fn explain(text: &str, file: &str, error: &serde_yaml::Error) -> ConfigError {
+    // The parser notices a no-break space only in a later line.
+    if let Err(problem) = super::decode::refuse_no_break_spaces(text, file) {
+        return problem;
+    }
+
     let parser_message = error.to_string();
     if parser_message.contains("more than one document") {
         return ConfigError::new(file, "the file contains more than one document")
@@ -424,8 +429,8 @@ fn paste_hint(text: &str, line: usize) -> Option<&'static str> {
         }
         let is_unusual_space = |c: char| c.is_whitespace() && !matches!(c, ' ' | '\t');
         line.contains(is_unusual_space).then_some(
-            "retype the spaces in this line: one of them is a special character, as is common in \
-             text from web pages",
+            "retype the spaces in this line: one of them is a special character, such as the \
+             no-break space that is common in text from web pages",
         )
     })
 }

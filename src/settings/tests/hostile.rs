@@ -163,10 +163,9 @@ fn a_syntax_error_has_a_position_and_a_hint() {
 fn errors_point_out_pasted_code_fences_and_no_break_spaces() {
     assert_refused(&format!("```yaml\n{SHOP}```\n"), "1:1", &["code fences"]);
     let no_break_space = shop_with("generation: 1", "generation:\u{a0}1");
-    assert!(
-        refusal(&no_break_space).to_string().contains("is a special character"),
-        "{no_break_space}"
-    );
+    assert_refused(&no_break_space, "4:12", &["no-break space"]);
+    let em_space = shop_with("generation: 1", "generation:\u{2003}1");
+    assert!(refusal(&em_space).to_string().contains("is a special character"), "{em_space}");
 }
 
 /// H64

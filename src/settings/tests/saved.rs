@@ -26,20 +26,34 @@ fn encoding_and_line_endings_do_not_change_the_settings_or_the_hash() {
 }
 
 #[test]
-fn code_fences_tabs_and_no_break_spaces_are_repaired_only_in_an_invalid_file() {
+fn tabs_are_replaced_only_in_an_invalid_file() {
     let plain = "id: alpha\nhealth:\n  command:\n    - /bin/true\n";
-    for typed in [
-        format!("```yaml\n{plain}```"),
-        plain.replace("  ", "\t"),
-        plain.replace(' ', "\u{a0}"),
-        plain.replace("  ", "\u{a0} "),
-    ] {
-        assert_eq!(quorate_settings::text(typed, "").unwrap().trim(), plain.trim());
-    }
+    assert_eq!(quorate_settings::text(plain.replace("  ", "\t"), "").unwrap(), plain);
 
     // This file is valid as it is, so its tab and its no-break space are kept.
     let valid = "{\n\t\"id\": \"a:\u{a0}b\"\n}\n";
     assert_eq!(quorate_settings::text(valid, "").unwrap(), valid);
+}
+
+#[test]
+fn pasted_text_is_refused_with_its_cause() {
+    let plain = "id: alpha\nhealth:\n  command:\n    - /bin/true\n";
+    for (typed, cause) in [
+        (format!("```yaml\n{plain}```"), "code fences"),
+        (format!("{plain}```"), "code fences"),
+        (plain.replace(' ', "\u{a0}"), "no-break space"),
+        (plain.replace("  ", "\u{a0} "), "no-break space"),
+        ("id: alpha\nlog:\u{a0}info\n".into(), "2:5: YAML does not treat a no-break space"),
+        // These are valid YAML, with the no-break space in a key or a value.
+        (plain.replace("  ", "\u{a0}").replace("\n\u{a0}\u{a0}-", ""), "3:1: YAML does not"),
+        (plain.replace("- ", "-\u{a0}"), "4:6: YAML does not treat a no-break space"),
+        ("id:\u{a0}alpha\n".into(), "1:4: YAML does not treat a no-break space"),
+        ("id: alpha\nhealth: {command: [a,\n\u{a0}b]}\n".into(), "no-break space"),
+    ] {
+        let text = quorate_settings::text(typed.as_str(), "node.yaml").unwrap();
+        let problem = node::parse(&text, "node.yaml").unwrap_err().to_string();
+        assert!(problem.contains(cause), "{typed:?}: {problem}");
+    }
 }
 
 #[test]

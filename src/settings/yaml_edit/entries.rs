@@ -99,6 +99,7 @@ pub fn complete(
     file: &str,
     committed: &YamlText,
 ) -> Result<(ClusterDocument, Vec<String>), ConfigError> {
+    crate::decode::refuse_no_break_spaces(text, file)?;
     let given = cluster::user_text(text, file)?;
     let tree = given.tree();
 
