@@ -81,7 +81,7 @@ impl MonitorConfig {
     }
 }
 
-/// The settings for alerts about the cluster and the monitoring itself (M8-M11). A value of `None`
+/// The settings for alerts about the cluster and its monitoring (M8, M10, M11). A value of `None`
 /// disables the corresponding alert.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchPolicy {

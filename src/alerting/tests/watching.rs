@@ -1,5 +1,5 @@
-//! Tests of how the cluster monitors itself (M8-M12): lost voters, a lost quorum, failed services,
-//! findings (problems that a node detects), and checks without a verdict.
+//! Tests of how the cluster monitors itself (M8, M10-M12): lost voters, a lost quorum, failed
+//! services, findings (problems that a node detects), and checks without a verdict.
 //!
 //! Most tests inject a fault and then call `notices_during`, which runs the cluster for some
 //! seconds and returns the notices of that time. Node 0 is the initial master. By default, a lost

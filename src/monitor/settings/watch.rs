@@ -1,5 +1,5 @@
 //! The `watch` key of cluster.yaml, which configures alerts about the cluster itself, such as an
-//! unreachable voter or a lost quorum (M8-M11).
+//! unreachable voter or a lost quorum (M8, M10, M11).
 
 use std::time::Duration;
 
