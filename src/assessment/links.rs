@@ -126,8 +126,11 @@ impl<'a> Assessment<'a> {
         let no_carrier = self.find_on(node, &[Code::NoCarrier]);
 
         // Any response from another machine, even a refusal, shows that this node's network works.
-        let reaches_a_machine =
-            self.voters().any(|it| cannot_connect_back(it) || is_known_to_be_down(it));
+        let reaches_a_machine = self.voters().any(|it| {
+            cannot_connect_back(it)
+                || is_known_to_be_down(it)
+                || it.link_state == LinkState::OtherProtocol
+        });
 
         // Suspect this node's own network only if it has lost contact with several voters. If there
         // is only one other voter, the fault could just as well be on that voter's side.

@@ -63,6 +63,8 @@ pub struct VoterSample {
     pub silent_for: Option<Duration>,
     /// Whether the voter may be absent, because it is on standby or the cluster is in maintenance.
     pub is_excused: bool,
+    /// Whether this node refuses the voter because of its release.
+    pub is_incompatible: bool,
 }
 
 /// Whether a voter is reachable from this node, and by which route.
@@ -79,6 +81,7 @@ pub struct KnownVoter {
     pub name: Name,
     pub link: VoterLink,
     pub(crate) is_excused: bool,
+    pub(crate) is_incompatible: bool,
     /// When this node or a peer last received a message from the voter.
     pub(crate) last_heard: Option<LocalTime>,
     /// The time of the last sample in which the voter was unreachable.
@@ -230,6 +233,7 @@ impl Roster {
             name: sample.name,
             link: sample.link,
             is_excused: sample.is_excused,
+            is_incompatible: sample.is_incompatible,
         }
     }
 

@@ -320,6 +320,7 @@ impl VoterTracker {
 
         let span = in_words(span);
         let symptom = match stopped {
+            _ if voter.is_incompatible => "it is refused because of its release".to_owned(),
             Some(_) => format!("its daemon was stopped {span} ago"),
             None => format!("no response for {span}"),
         };
@@ -332,7 +333,9 @@ impl VoterTracker {
         };
         let reason = format!("{symptom}{master_remark}; {}", self.describe_remaining_voters());
 
-        let advice = if stopped.is_some() {
+        let advice = if voter.is_incompatible {
+            "finish the upgrade: see upgrade.md".to_owned()
+        } else if stopped.is_some() {
             format!("start quorate on {name}")
         } else if is_outage {
             format!("bring {name} back, or run quorate transfer {}", self.roster.node)

@@ -26,6 +26,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use quorate_protocol::types::NodeId;
 use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
+use quorate_wire::control::LinkState;
 
 use crate::daemon::service::Monitor;
 
@@ -138,7 +139,10 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
 
         let is_excused =
             member.standby.iter().chain(&config.maintenance).any(|it| is_in_force(it, now));
-        VoterSample { name: name(&member.id), link, silent_for, is_excused }
+        let link_state = || driver.connections().get(&member.id).map(|it| it.link_state);
+        let is_incompatible =
+            link == VoterLink::Silent && link_state() == Some(LinkState::OtherProtocol);
+        VoterSample { name: name(&member.id), link, silent_for, is_excused, is_incompatible }
     };
 
     let master = status.master.as_ref().map(|master| &master.id);

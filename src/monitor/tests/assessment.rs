@@ -537,6 +537,13 @@ fn causes_that_need_different_actions_have_different_remedies() {
 }
 
 #[test]
+fn a_node_that_refuses_the_release_of_all_voters_does_not_blame_its_network() {
+    let status = Scene::changed(|it| it.lose_both_peers(LinkState::OtherProtocol)).assessed();
+    let summary = status.summary.unwrap().text;
+    assert!(summary.contains("upgrade.md") && !summary.contains("network"), "{summary}");
+}
+
+#[test]
 fn outdated_successors_are_a_risk_but_do_not_prevent_an_election() {
     let status = Scene::changed(Scene::outdate_successors).assessed();
     assert_eq!(status.blockers, ["a failover is at risk: no other node is eligible"]);

@@ -4,6 +4,7 @@ use super::{becomes, founded_with_older, masterships};
 use crate::lab::support::previous_release::{PREVIOUS, TOO_OLD, program};
 use crate::support::cluster::{acting, report};
 use crate::support::polling::eventually;
+use crate::support::shop::Shop;
 
 /// The refused node is alpha, which would be the preferred master.
 #[test]
@@ -33,6 +34,11 @@ fn a_voter_that_is_too_old_is_refused_until_it_is_upgraded_and_the_others_elect_
     let is_led =
         cluster.until("alpha responds", |view| Some(report(view, "alpha")?.master.is_some()));
     assert!(!is_led, "alpha must not follow a master");
+
+    // The alert about alpha must not blame its power or its network.
+    let shop = Shop::with_webhook(cluster.node(master), |_| "watch: {nodes: 1s}\n".to_owned());
+    let (_, alert) = shop.await_alerts(&["down"]).remove(0);
+    assert!(alert["reason"].as_str().unwrap().contains("because of its release"), "{alert}");
 
     let settled = becomes(&mut cluster, "alpha", previous.to_str().unwrap());
     assert_eq!(settled, (master.to_owned(), term));

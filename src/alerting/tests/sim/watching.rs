@@ -214,6 +214,7 @@ impl WatchedWorld {
             },
             silent_for: side.contains(&other).then_some(Duration::ZERO),
             is_excused: self.watchers[other].is_standby,
+            is_incompatible: false,
         };
 
         // The node sees the master, and receives the committed record, only if both are in the same
