@@ -16,6 +16,8 @@ const SNIFFED_BYTES_MAX: usize = 1445;
 pub struct BodyText {
     /// The text in UTF-8, without a byte-order mark.
     pub utf8: Vec<u8>,
+    /// The charset from which the text was decoded.
+    pub(crate) encoding: &'static Encoding,
     /// Set if characters may have been decoded wrongly.
     pub(crate) doubt: Option<CharsetDoubt>,
     /// Whether the body is declared as text but does not look like text. This suggests that its
@@ -40,7 +42,9 @@ pub fn decode(mut body: Vec<u8>, content_type: &str) -> BodyText {
 
     let (text, encoding, has_errors) = named.unwrap_or(UTF_8).decode(&body);
     let doubt = if byte_order_mark.is_some() || named.is_some() {
-        doubt_declared(&body, encoding, has_errors)
+        // Quote the server's label, because one encoding has several, such as `iso-8859-1`.
+        let name = if byte_order_mark.is_some() { None } else { label };
+        doubt_declared(&body, encoding, name.unwrap_or(encoding.name()), has_errors)
     } else if label.is_some() {
         // A charset such as UTF-32 or EBCDIC does not even agree with UTF-8 on ASCII.
         let cause = "the header `Content-Type` names an unknown charset".into();
@@ -64,16 +68,16 @@ pub fn decode(mut body: Vec<u8>, content_type: &str) -> BodyText {
         && !body.is_empty()
         && !body.iter().any(u8::is_ascii);
     let is_garbled = is_misread || (is_textual(&content_type) && is_binary(&body));
-    BodyText { utf8: body, doubt, is_garbled }
+    BodyText { utf8: body, encoding, doubt, is_garbled }
 }
 
-/// Returns a doubt if `body` does not seem to be in its declared `encoding`.
+/// Returns a doubt if `body` does not seem to be in its declared `encoding`, called `name`.
 fn doubt_declared(
     body: &[u8],
     encoding: &'static Encoding,
+    name: &str,
     has_errors: bool,
 ) -> Option<CharsetDoubt> {
-    let name = encoding.name();
     let cause = if has_errors {
         format!("the body is not valid in its declared charset, {name}")
     } else if encoding != UTF_8 && !body.is_ascii() && str::from_utf8(body).is_ok() {

@@ -287,11 +287,22 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     let text = charset::decode(std::mem::take(&mut evidence.answer), &response.media_type());
     evidence.answer = text.utf8;
 
+    let advice = "have the server name the true charset in `Content-Type`";
     if let Some(doubt) = text.doubt
         && (doubt.affects_ascii || depends_on_charset(expect, &evidence.answer))
     {
-        let advice = "have the server name the true charset in `Content-Type`";
         evidence.unread.get_or_insert(ClientError::limit(doubt.cause, advice));
+    }
+
+    // In a single-byte charset, a wrong label causes no decoding error. It shows if the charset
+    // cannot express a forbidden text, which would then be absent from any page.
+    let is_inexpressible = |forbidden: &String| {
+        let (_, _, has_unmappable) = text.encoding.encode(forbidden);
+        has_unmappable
+    };
+    if expect.absent.iter().any(is_inexpressible) {
+        let cause = "the declared charset lacks a character of the text in `absent`";
+        evidence.unread.get_or_insert(ClientError::limit(cause, advice));
     }
 
     // A garbled body never contains the text that is searched for. That would wrongly satisfy a

@@ -25,7 +25,7 @@ fn the_charset_comes_from_the_byte_order_mark_then_the_header_and_is_otherwise_u
     ] {
         probed(content_type, body, &format!("{{matches: '(^|>){text}$'}}")).up("200");
         probed(content_type, body, &format!("{{absent: {text}}}")).down("contains");
-        probed(content_type, body, "{absent: é}").up("200");
+        probed(content_type, body, "{absent: °}").up("200");
     }
 }
 
@@ -34,8 +34,8 @@ fn a_page_that_may_be_decoded_wrongly_can_be_searched_only_for_ascii() {
     for (content_type, start, cause) in [
         ("text/html", &b"<meta charset=latin1>St\xf6rung"[..], "names no charset"),
         ("text/html", b"<meta charset=iso-2022-jp>\x1b$B>c32\x1b(B", "names no charset"),
-        ("text/html; charset=utf-8", b"St\xf6rung", "not valid in its declared charset, UTF-8"),
-        ("text/html; charset=ISO-8859-1", "Störung".as_bytes(), "looks like UTF-8"),
+        ("text/html; charset=utf-8", b"St\xf6rung", "not valid in its declared charset, utf-8"),
+        ("text/html; charset=ISO-8859-1", "Störung".as_bytes(), "charset is iso-8859-1"),
         ("text/html; charset=nonsense", b"St+APY-rung", "unknown charset"),
     ] {
         let body = [start, b"fine"].concat();
@@ -54,6 +54,13 @@ fn a_page_that_may_be_decoded_wrongly_can_be_searched_only_for_ascii() {
         probed(content_type, &body, "{absent: fine}").down("contains");
         probed(content_type, &body, "other").down("lacks");
     }
+}
+
+#[test]
+fn a_text_that_the_declared_charset_cannot_express_does_not_count_as_absent() {
+    let latin = "text/html; charset=ISO-8859-1";
+    probed(latin, KOI8, "{absent: сбой}").error("lacks a character");
+    probed(latin, b"gr\xfcn", "{absent: Störung}").up("200");
 }
 
 #[test]
