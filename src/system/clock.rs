@@ -75,9 +75,11 @@ pub fn wall_text_of(wall_ns: u64) -> String {
     humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + since_1970).to_string()
 }
 
-/// Formats `wall_ms` milliseconds since 1970 as RFC 3339, in UTC and with whole seconds.
+/// Formats `wall_ms` milliseconds since 1970 as RFC 3339, in UTC and with whole seconds. The
+/// format ends with the year 9999, so a later time becomes the last second of that year.
 pub fn wall_text_of_seconds(wall_ms: u64) -> String {
-    let since_1970 = Duration::from_millis(wall_ms);
+    const END_OF_9999: Duration = Duration::from_secs(253_402_300_799);
+    let since_1970 = Duration::from_millis(wall_ms).min(END_OF_9999);
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
 }
 

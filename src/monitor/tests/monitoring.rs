@@ -146,6 +146,11 @@ fn an_incomplete_or_contradictory_command_is_a_usage_error() {
 }
 
 #[test]
+fn a_silence_may_be_typed_to_end_after_the_year_9999() {
+    assert_eq!(command_name("silence --all --from 9999-12-31T23:00:00Z --for 2h"), Ok("silence"));
+}
+
+#[test]
 fn a_report_month_ends_at_the_next_month_or_at_the_current_time() {
     // Returns the start and the end of `period`, without their minutes and seconds.
     let bounds = |period: ReportPeriod| {
