@@ -296,12 +296,14 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
 
     // In a single-byte charset, a wrong label causes no decoding error. It shows if the charset
     // cannot express a forbidden text, which would then be absent from any page.
-    let is_inexpressible = |forbidden: &String| {
+    let is_inexpressible = |forbidden: &str| {
         let (_, _, has_unmappable) = text.encoding.encode(forbidden);
         has_unmappable
     };
-    if expect.absent.iter().any(is_inexpressible) {
-        let cause = "the declared charset lacks a character of the text in `absent`";
+    if expect.absent.iter().any(|it| is_inexpressible(it))
+        || expect.not_matches.iter().any(|it| is_inexpressible(&it.to_string()))
+    {
+        let cause = "the declared charset lacks a character in `absent` or `not_matches`";
         evidence.unread.get_or_insert(ClientError::limit(cause, advice));
     }
 

@@ -60,7 +60,8 @@ fn a_page_that_may_be_decoded_wrongly_can_be_searched_only_for_ascii() {
 fn a_text_that_the_declared_charset_cannot_express_does_not_count_as_absent() {
     let latin = "text/html; charset=ISO-8859-1";
     probed(latin, KOI8, "{absent: сбой}").error("lacks a character");
-    probed(latin, b"gr\xfcn", "{absent: Störung}").up("200");
+    probed(latin, KOI8, "{not_matches: 'сбо[йи]'}").error("lacks a character");
+    probed(latin, b"gr\xfcn", "{absent: Störung, not_matches: 'St(ö|oe)rung'}").up("200");
 }
 
 #[test]
