@@ -54,8 +54,8 @@ pub(super) const TEST: CommandSpec = CommandSpec {
             runs the hook once, in the foreground.\n\n\
             If the daemon is running, the values come from the daemon. If you are root,\n\
             the hook then also gets the daemon's user, capabilities and view of the files.\n\
-            Without --force, the hook `master` runs only on the master, and other hooks\n\
-            run only on the other nodes.",
+            Without --force, `master` runs only on the master, `backup` and `no_quorum`\n\
+            only on the other nodes, and `fence` does not run.",
     exits: &[
         (1, "the hook failed, or would be refused; see the message"),
         (66, "node.yaml does not exist"),
