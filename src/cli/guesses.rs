@@ -47,7 +47,7 @@ pub static GUESSES: &[Guess] = &[
          After you have edited a service file: {reload}",
     ),
     guess(
-        "service systemd|openrc|runit",
+        "service systemd|openrc|runit|run",
         "To write the files for an init system: quorate init-files",
     ),
     guess("reload, config reload", "To reload the daemon: {reload}"),
