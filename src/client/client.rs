@@ -503,8 +503,7 @@ impl Answer for KeyReport {
 
 impl Answer for Box<FactsReport> {
     fn from_response(response: Response) -> Option<Self> {
-        let Response::Doctor(report) = response else { return None };
-        Some(report)
+        if let Response::Doctor(report) = response { Some(report) } else { None }
     }
 }
 

@@ -8,6 +8,7 @@
 
 mod quorum_alerter;
 
+use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
@@ -117,6 +118,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     let status = driver.status();
     let config = driver.committed().config;
     let name = |id: &NodeId| Name::from(id.as_str());
+    let connections = LazyCell::new(|| driver.connections());
 
     let voter = |member: &Member| {
         let peer = status.peers.iter().find(|peer| peer.id == member.id);
@@ -139,7 +141,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
 
         let is_excused =
             member.standby.iter().chain(&config.maintenance).any(|it| is_in_force(it, now));
-        let link_state = || driver.connections().get(&member.id).map(|it| it.link_state);
+        let link_state = || connections.get(&member.id).map(|it| it.link_state);
         let is_incompatible =
             link == VoterLink::Silent && link_state() == Some(LinkState::OtherProtocol);
         VoterSample { name: name(&member.id), link, silent_for, is_excused, is_incompatible }
