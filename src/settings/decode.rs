@@ -74,8 +74,9 @@ fn without_leading_tabs(line: &str) -> String {
     line[..line.len() - content.len()].replace('\t', "  ") + content
 }
 
-/// Rejects a no-break space in the indentation of a line, or after its dash or key. YAML may accept
-/// it there, but as a part of a key or a value, so the file would not mean what it shows.
+/// Rejects a no-break space in the indentation of a line, or at either end of what follows its dash
+/// or key. YAML may accept it there, but as a part of a key or a value, so the file would not mean
+/// what it shows.
 pub(super) fn refuse_no_break_spaces(text: &str, file: &str) -> Result<(), ConfigError> {
     if !text.contains(NO_BREAK) {
         return Ok(());
@@ -84,8 +85,10 @@ pub(super) fn refuse_no_break_spaces(text: &str, file: &str) -> Result<(), Confi
     for (index, line) in text.lines().enumerate() {
         let content = line.trim_start_matches([' ', '-']);
         let after_key = content.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
-        let rest = after_key.strip_prefix(':').unwrap_or(content);
-        if rest.starts_with(NO_BREAK) {
+        let value = after_key.strip_prefix(':').unwrap_or(content).trim_start_matches(' ');
+        let ending = &value[value.trim_end_matches([' ', NO_BREAK]).len()..];
+        let rest = if value.starts_with(NO_BREAK) { value } else { ending.trim_start_matches(' ') };
+        if rest.starts_with(NO_BREAK) && !content.starts_with('#') {
             let column = line[..line.len() - rest.len()].chars().count() + 1;
             return Err(ConfigError::new(file, "YAML does not treat a no-break space as a space")
                 .at(Location { line: index + 1, column })

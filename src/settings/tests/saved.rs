@@ -48,12 +48,21 @@ fn pasted_text_is_refused_with_its_cause() {
         (plain.replace("  ", "\u{a0}").replace("\n\u{a0}\u{a0}-", ""), "3:1: YAML does not"),
         (plain.replace("- ", "-\u{a0}"), "4:6: YAML does not treat a no-break space"),
         ("id:\u{a0}alpha\n".into(), "1:4: YAML does not treat a no-break space"),
+        ("id: alpha\nhealth:\n  command:\n  - \u{a0}a\n".into(), "4:5: YAML does not treat"),
+        ("id: \u{a0}alpha\n".into(), "1:5: YAML does not treat a no-break space"),
+        ("id: alpha \u{a0} \n".into(), "1:11: YAML does not treat a no-break space"),
         ("id: alpha\nhealth: {command: [a,\n\u{a0}b]}\n".into(), "no-break space"),
     ] {
         let text = quorate_settings::text(typed.as_str(), "node.yaml").unwrap();
         let problem = node::parse(&text, "node.yaml").unwrap_err().to_string();
         assert!(problem.contains(cause), "{typed:?}: {problem}");
     }
+}
+
+#[test]
+fn a_no_break_space_is_accepted_in_quotes_inside_a_value_and_in_a_comment() {
+    let typed = "# Note\u{a0}\nid: alpha\nhealth:\n  command:\n  - /bin/a\u{a0}b\n  - '\u{a0}'\n";
+    node::parse(typed, "node.yaml").unwrap();
 }
 
 #[test]
