@@ -51,6 +51,7 @@ use quorate_client::input;
 use quorate_monitor::settings::fragment;
 use quorate_protocol::text::one_line;
 use quorate_settings::paths::Paths;
+use quorate_settings::yaml;
 use quorate_system::failure::{Exit, Failure};
 
 use self::apply::ApplyFlags;
@@ -260,7 +261,7 @@ struct SortedSources<'a> {
 }
 
 impl<'a> SortedSources<'a> {
-    /// Parses `source`, and adds it to `url_lists`, `unrecognized` or `root`. Returns the reason if
+    /// Parses `source`, and adds it to `url_lists`, `unrecognized` or `root`. Returns a message if
     /// the file is invalid, or belongs to another tool than the earlier files.
     fn add(
         &mut self,
@@ -290,16 +291,22 @@ impl<'a> SortedSources<'a> {
         } else {
             as_written
         };
-        let mut file = parsed.map_err(|why| format!("not YAML or JSON: {why}"))?;
+        let name = input::name_of(&source.path);
+        let mut file = parsed.map_err(|why| format!("{name}: not YAML or JSON: {why}"))?;
 
         let Some(tool) = Tool::of(&file) else {
+            // A file in quorate's own format gets here if it has YAML that only other tools accept.
+            if file.has("checks") || file.has("contacts") {
+                yaml::read(text, &name).map_err(|problem| problem.to_string())?;
+            }
             self.unrecognized.append(&mut file.children);
             return Ok(());
         };
         if let Some(Tool { name: other, .. }) = self.tool
             && *other != tool.name
         {
-            return Err(format!("it is of {}, not of {other}: import them one by one", tool.name));
+            let this = tool.name;
+            return Err(format!("{name}: it is of {this}, not of {other}: import them one by one"));
         }
         self.tool = Some(tool);
 
@@ -323,9 +330,8 @@ fn convert(
 ) -> Result<&'static str, Failure> {
     let mut sorted = SortedSources::default();
     for source in sources {
-        sorted.add(source, lookup, conversion, console).map_err(|why| {
-            Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(&source.path)))
-        })?;
+        let added = sorted.add(source, lookup, conversion, console);
+        added.map_err(|message| Failure::new(Exit::BadData, message))?;
     }
     let SortedSources { tool: found_tool, mut root, unrecognized, url_lists, variables } = sorted;
 

@@ -17,7 +17,8 @@ const VARIABLES: &str = ".Check.Name=check .Check.Type=kind .Check.Target=target
 /// Whether `root` is a configuration file of QUptime. quorate's own cluster.yaml has some of the
 /// same keys, but it also has `nodes`, which tells the two apart.
 pub(super) fn is_recognized(root: &Foreign) -> bool {
-    ["peers", "alerts", "checks"].iter().any(|key| root.has(key)) && !root.has("nodes")
+    let has_typed_check = root.items("checks").iter().any(|check| check.has("type"));
+    (root.has("peers") || root.has("alerts") || has_typed_check) && !root.has("nodes")
 }
 
 pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {

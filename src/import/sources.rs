@@ -112,6 +112,11 @@ pub(super) fn read(file: &Path, console: &mut Console<'_>) -> Result<String, Fai
         return Ok(rows);
     }
 
+    // The signature of a ZIP archive, which .xlsx and .ods files are (APPNOTE.TXT, 4.3.7).
+    if bytes.starts_with(b"PK\x03\x04") {
+        return Err(bad("it is a spreadsheet or an archive; save it as CSV, or unpack it"));
+    }
+
     if length as u64 > FILE_BYTES_MAX {
         return Err(bad("it is larger than 16 MiB"));
     }

@@ -118,12 +118,16 @@ impl RedisSettings {
 /// has more than comments and literal assignments.
 fn read_variables(path: &Path) -> io::Result<Variables> {
     let bytes = fs::read(path)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let text = text.trim_start_matches('\u{feff}');
+    let saved = String::from_utf8_lossy(&bytes);
+    let text = saved.trim_start_matches('\u{feff}');
     let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
 
     match lines.map(literal_assignment).collect() {
         Some(variables) => Ok(variables),
+        None if text != saved || text.contains("\r\n") => Err(io::Error::other(
+            "the shell cannot run a file with Windows line ends or a byte-order mark: save it \
+             without them",
+        )),
         None => evaluate(path),
     }
 }

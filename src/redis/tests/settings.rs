@@ -33,6 +33,14 @@ fn the_last_value_of_a_directive_counts() {
 }
 
 #[test]
+fn windows_line_ends_are_named_if_the_file_needs_the_shell() {
+    assert_eq!(settings("servers=alpha\r\n", b"").unwrap().servers, ["alpha"]);
+
+    let refusal = settings("servers=alpha\r\nREDISCLI_AUTH='a+b='\r\n", b"").err().unwrap();
+    assert!(refusal.contains("Windows line ends"), "{refusal}");
+}
+
+#[test]
 fn the_password_may_be_in_the_variable_of_either_client() {
     for name in ["REDISCLI_AUTH", "VALKEYCLI_AUTH"] {
         let read = settings(&format!("servers=alpha\n{name}=secret"), b"").unwrap();
