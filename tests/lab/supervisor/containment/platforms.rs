@@ -9,6 +9,7 @@ use crate::lab::contrib::recipes::inits::Machine;
 use crate::support::command::{QUORATE, run};
 use crate::support::installing::SHIPPED;
 use crate::support::node::Node;
+use crate::support::run_cluster::SHORT_GRACE;
 use crate::support::skipping::skip;
 
 /// A command prefix that runs a program as the user `nobody`.
@@ -135,7 +136,7 @@ pub(super) fn start_services(machine: &Machine, node: &Node, command: &str) {
     machine.must(&format!("mount --mkdir --bind {} /var/lib/quorate", node.state().display()));
     symlink(machine.file("run/quorate/quorate.sock"), node.socket()).unwrap();
 
-    let run = format!("/usr/local/bin/quorate run --restart -- {command}");
+    let run = format!("/usr/local/bin/quorate run --restart {SHORT_GRACE} -- {command}");
     match machine.init {
         "systemd" => {
             ship("systemd/quorate.service", "etc/systemd/system/quorate.service");
