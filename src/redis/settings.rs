@@ -22,6 +22,8 @@ const VARIABLES: [&str; 6] =
     ["servers", "config", "cli", "PATH", "REDISCLI_AUTH", "VALKEYCLI_AUTH"];
 /// How long a shell may take to evaluate the settings file.
 const SHELL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Where that shell reads the settings. As an argument, they would show a password to every user.
+const SHELL_INPUT: &str = "/proc/self/fd/0";
 
 /// Runs those shells. It lasts as long as a resident probe, and reaps what they leave behind.
 static SHELLS: LazyLock<CommandRunner> = LazyLock::new(CommandRunner::default);
@@ -124,11 +126,7 @@ fn read_variables(path: &Path) -> io::Result<Variables> {
 
     match lines.map(literal_assignment).collect() {
         Some(variables) => Ok(variables),
-        None if text != saved || text.contains("\r\n") => Err(io::Error::other(
-            "the shell cannot run a file with Windows line ends or a byte-order mark: save it \
-             without them",
-        )),
-        None => evaluate(path),
+        None => evaluate(&text.replace("\r\n", "\n")),
     }
 }
 
@@ -143,25 +141,25 @@ pub fn literal_assignment(line: &str) -> Option<(String, String)> {
     (is_literal && VARIABLES.contains(&name)).then(|| (name.to_owned(), value.to_owned()))
 }
 
-/// Runs the file in a shell, and returns the values of `VARIABLES`.
-fn evaluate(path: &Path) -> io::Result<Variables> {
+/// Runs `text` in a shell, and returns the values of `VARIABLES`.
+fn evaluate(text: &str) -> io::Result<Variables> {
     let values = VARIABLES.map(|name| format!(r#""${{{name}-}}""#)).join(" ");
     let script = format!(
         r#"servers= config={CONFIG_DEFAULT} cli=; . "$1" >/dev/null; printf '%s\0' {values}"#
     );
-    let file = std::path::absolute(path)?.display().to_string();
-    let argv = &["/bin/sh", "-eufc", &script, "sh", &file].map(str::to_owned);
+    let argv = &["/bin/sh", "-eufc", &script, "sh", SHELL_INPUT].map(str::to_owned);
     let inherited: Vec<_> = std::env::vars_os()
         .map(|(name, value)| (name.display().to_string(), value.display().to_string()))
         .collect();
 
-    let command = ProbeCommand { argv, environment: &inherited, ..ProbeCommand::default() };
+    let stdin = text.as_bytes();
+    let command = ProbeCommand { argv, environment: &inherited, stdin, account: None };
     let ran = SHELLS.run_until(command, Deadline::after(SHELL_TIMEOUT));
 
     let printed = String::from_utf8_lossy(&ran.stdout);
     if ran.end != ExitStatus::Code(0) || printed.matches('\0').count() != VARIABLES.len() {
         // The shell's own message may quote a password.
-        let line = failed_line(&String::from_utf8_lossy(&ran.stderr), &file);
+        let line = failed_line(&String::from_utf8_lossy(&ran.stderr), SHELL_INPUT);
         let place = line.map_or("before its end".to_owned(), |it| format!("at line {it}"));
         return Err(io::Error::other(format!(
             "the shell has stopped {place}: write each setting as NAME='VALUE', without spaces \

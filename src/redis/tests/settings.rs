@@ -33,11 +33,8 @@ fn the_last_value_of_a_directive_counts() {
 }
 
 #[test]
-fn windows_line_ends_are_named_if_the_file_needs_the_shell() {
+fn windows_line_ends_change_no_value() {
     assert_eq!(settings("servers=alpha\r\n", b"").unwrap().servers, ["alpha"]);
-
-    let refusal = settings("servers=alpha\r\nREDISCLI_AUTH='a+b='\r\n", b"").err().unwrap();
-    assert!(refusal.contains("Windows line ends"), "{refusal}");
 }
 
 #[test]

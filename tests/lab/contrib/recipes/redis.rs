@@ -192,8 +192,11 @@ fn a_settings_file_may_use_the_shell() {
     fs::write(server.bench.file("server.conf"), "replicaof 127.0.0.1 1").unwrap();
     server.task("health").refused(1, &["NOAUTH"]);
 
-    server.write_settings("export REDISCLI_AUTH=$(echo secret)\nn=192.0.2; servers=$n.2 # bravo");
-    server.task("health").refused(1, &["this server is empty, and 192.0.2.2 does not answer"]);
+    let lines = "export REDISCLI_AUTH=$(echo secret)\nn=192.0.2; servers=$n.2 # bravo";
+    for line_end in ["\n", "\r\n"] {
+        server.write_settings(&lines.replace('\n', line_end));
+        server.task("health").refused(1, &["this server is empty, and 192.0.2.2 does not answer"]);
+    }
 
     for line in ["servers=$hunter2", "REDISCLI_AUTH= hunter2", "REDISCLI_AUTH=a(hunter2"] {
         server.write_settings(line);
