@@ -83,6 +83,7 @@ pub(super) fn refuse_no_break_spaces(text: &str, file: &str) -> Result<(), Confi
     }
 
     for (index, line) in text.lines().enumerate() {
+        let line = line.split_once(" #").map_or(line, |(before_comment, _)| before_comment);
         let content = line.trim_start_matches([' ', '-']);
         let after_key = content.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
         let value = after_key.strip_prefix(':').unwrap_or(content).trim_start_matches(' ');

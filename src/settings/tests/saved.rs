@@ -51,6 +51,7 @@ fn pasted_text_is_refused_with_its_cause() {
         ("id: alpha\nhealth:\n  command:\n  - \u{a0}a\n".into(), "4:5: YAML does not treat"),
         ("id: \u{a0}alpha\n".into(), "1:5: YAML does not treat a no-break space"),
         ("id: alpha \u{a0} \n".into(), "1:11: YAML does not treat a no-break space"),
+        ("id: alpha\u{a0} # Note\n".into(), "1:10: YAML does not treat a no-break space"),
         ("id: alpha\nhealth: {command: [a,\n\u{a0}b]}\n".into(), "no-break space"),
     ] {
         let text = quorate_settings::text(typed.as_str(), "node.yaml").unwrap();
@@ -61,7 +62,8 @@ fn pasted_text_is_refused_with_its_cause() {
 
 #[test]
 fn a_no_break_space_is_accepted_in_quotes_inside_a_value_and_in_a_comment() {
-    let typed = "# Note\u{a0}\nid: alpha\nhealth:\n  command:\n  - /bin/a\u{a0}b\n  - '\u{a0}'\n";
+    let typed = "# Note\u{a0}\nid: alpha # Note\u{a0}\nhealth:\n  command:\n  - /bin/a\u{a0}b\n  \
+                 - '\u{a0}'\n";
     node::parse(typed, "node.yaml").unwrap();
 }
 
