@@ -272,6 +272,7 @@ impl ClusterDocument {
 
     /// Validates `text`, which has only sections for monitoring, as a part of this file.
     pub fn check_sections(&self, text: &YamlText) -> Result<(), ConfigError> {
+        refuse_masks(&masks::restored(text, &self.source, "")?, "")?;
         let source =
             Source::of(text.clone(), "", Strictness::Strict).respelled(spelling::of_document);
         let ClusterConfig { name, members, .. } = &self.config;

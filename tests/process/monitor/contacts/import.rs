@@ -347,3 +347,14 @@ fn the_connectivity_of_gatus_becomes_the_uplink() {
     let policy = &settings.config.checks[uplink];
     assert_eq!((policy.every.as_secs(), policy.notify.join(" ")), (20, "slack".into()));
 }
+
+#[test]
+fn invalid_yaml_in_the_format_of_quorate_is_reported_at_its_place() {
+    for (text, error) in [
+        ("checks:\n  - name: a\n    http:\u{a0}http://a.test/\n", "3:10: YAML does not treat"),
+        ("contacts:\n  - name: a\n    name: b\n", "`name`"),
+        ("checks:\n  - &a {name: a, http: 'http://a.test/'}\n", "2:5: "),
+    ] {
+        import(text).refused(65, &[error]);
+    }
+}

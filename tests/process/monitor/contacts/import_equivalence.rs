@@ -108,19 +108,3 @@ fn a_no_break_space_next_to_a_key_is_treated_as_a_space() {
         assert_eq!(import(pasted).printed(), import(sample).printed(), "{part}");
     }
 }
-
-#[test]
-fn invalid_yaml_in_the_format_of_quorate_is_reported_at_its_place() {
-    for (text, error) in [
-        ("checks:\n  - name: a\n    http:\u{a0}http://a.test/\n", "3:10: YAML does not treat"),
-        ("contacts:\n  - name: a\n    name: b\n", "`name`"),
-        ("checks:\n  - &a {name: a, http: 'http://a.test/'}\n", "2:5: "),
-    ] {
-        import(text).refused(65, &[error]);
-    }
-}
-
-#[test]
-fn a_spreadsheet_that_was_not_saved_as_text_is_refused_with_the_remedy() {
-    import(b"PK\x03\x04\x14\0\x06\0\xe4").refused(65, &["save it as CSV"]);
-}

@@ -221,3 +221,20 @@ fn deep_nesting_is_refused_before_it_is_parsed() {
         import(text).refused(65, &["line", "too many brackets"]);
     }
 }
+
+#[test]
+fn a_spreadsheet_that_was_not_saved_as_text_is_refused_with_the_remedy() {
+    import(b"PK\x03\x04\x14\0\x06\0\xe4").refused(65, &["save it as CSV"]);
+}
+
+#[test]
+fn a_url_with_a_whole_or_damaged_mask_is_left_out() {
+    for query in
+        ["token=REDACTED-70574fc40119", "tokeREDACTED-70574fc40119i", "a=REDACTED-70574fc4"]
+    {
+        let imported = import(format!("good https://a.test/\nmasked https://b.test/?{query}\n"));
+        assert_has(&imported.stderr, &["left out", "mask"]);
+        let checks = parsed(&imported.printed()).config.checks;
+        assert!(checks.len() == 1 && checks.contains_key("good"), "{query}");
+    }
+}
