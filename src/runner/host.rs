@@ -21,6 +21,7 @@ use crate::addresses::Addresses;
 use crate::probes::{self, ProbeHost, ProbeThread, RunningChecks};
 use crate::step::prestart::Prestart;
 use crate::step::{RunnerInfo, StepHost, StepRun};
+use crate::stray_watch::StrayWatch;
 
 /// The steps, addresses and probes of all services on this machine.
 pub(super) struct Host {
@@ -53,10 +54,9 @@ struct HostedService {
     /// The `check` probes, or `None` while they are not running. The state machine starts and stops
     /// them. `define` also stops them if a new definition has different checks.
     checks: Option<RunningChecks>,
-    /// The thread that watches which of the service's units are running. The state machine starts
-    /// and stops it. `define` also stops it on any change, because the list of units may be
-    /// outdated.
-    units: Option<ProbeThread<Vec<String>>>,
+    /// The steps that are watched while this node is not master. The state machine chooses them.
+    /// `define` ends the watch on any change, because the steps may be outdated.
+    strays: StrayWatch,
 }
 
 impl Host {
@@ -96,7 +96,7 @@ impl Host {
 
         let old = std::mem::replace(&mut hosted.service, new.map(Arc::new));
         hosted.has_new_addresses = true;
-        hosted.units = None;
+        hosted.strays = StrayWatch::default();
         let Some(new) = &hosted.service else {
             hosted.health.clear();
             return;
@@ -156,7 +156,7 @@ impl Host {
             checks: hosted.checks.as_ref().map(RunningChecks::verdict),
             refusal: hosted.checks.as_ref().and_then(RunningChecks::refusal),
             is_unconfirmed: hosted.checks.as_ref().is_some_and(RunningChecks::is_unconfirmed),
-            running_units: hosted.units.as_ref().map(ProbeThread::latest),
+            watched: hosted.strays.results(),
         }
     }
 
@@ -288,10 +288,7 @@ impl Host {
                     None => Vec::new(),
                 };
             }
-            ServiceOrder::WatchUnits(units) => {
-                hosted.units = Some(ProbeThread::running_units(units, &self.probes));
-            }
-            ServiceOrder::StopWatchingUnits => hosted.units = None,
+            ServiceOrder::WatchSteps(steps) => hosted.strays.set(&steps, &self.probes.launcher),
         }
 
         // Tell `self.addresses` after every order whether the service's addresses belong on this

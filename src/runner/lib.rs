@@ -46,6 +46,7 @@ mod step;
 mod signalling;
 mod probes;
 mod probe_program;
+mod stray_watch;
 pub mod helper;
 mod program;
 pub mod main_program;

@@ -61,14 +61,7 @@ impl ProgramExecutor {
     pub(super) fn run(&mut self, program: ProbeProgram<'_>) -> Result<Vec<u8>, String> {
         // The arguments may contain secrets, so mask them in what the program has printed.
         let masked = |text: &str| masks::without_arguments(text, program.argv);
-        let ran = if program.is_resident {
-            self.ask(program).map_err(|why| masked(&why))?
-        } else {
-            let argv = &helper::as_user(program.user, program.argv);
-            let environment = &self.environment;
-            let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
-            self.commands.run_for(command, program.timeout).map_err(|EarlierRunHangs| HANGS)?
-        };
+        let ran = self.execute(program).map_err(|why| masked(&why))?;
 
         let stderr = masked(&stderr_suffix(&ran));
         match ran.end {
@@ -80,6 +73,18 @@ impl ProgramExecutor {
             }
             ExitStatus::NotStarted(why) => Err(why),
         }
+    }
+
+    /// Runs or asks `program`, without judging how it has ended. An error is not masked.
+    pub(super) fn execute(&mut self, program: ProbeProgram<'_>) -> Result<Ran, String> {
+        if program.is_resident {
+            return self.ask(program);
+        }
+
+        let argv = &helper::as_user(program.user, program.argv);
+        let environment = &self.environment;
+        let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
+        self.commands.run_for(command, program.timeout).map_err(|EarlierRunHangs| HANGS.to_owned())
     }
 
     fn ask(&mut self, program: ProbeProgram<'_>) -> Result<Ran, String> {

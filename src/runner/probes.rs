@@ -11,7 +11,7 @@
 //! | `health`, `check` | `ProbeState` | the state that `ProbeCounter` derives from the runs |
 //! | `position` | `Option<Sample>` | the latest sample, or `None` if there is no new one |
 //! | `step_check` | `Option<CheckResult>` | the same for a step's resident `check` |
-//! | `running_units` | `Vec<String>` | which of several units may be running |
+//! | `step_state` | `Option<WatchResult>` | whether a watched step is running, or `None` before the first result |
 //! | `unit_traces` | `Option<UnitTraces>` | since when one running unit has looked unchanged |
 //!
 //! `ProbeState::Inconclusive` carries the message of a problem, but is treated as passing.
@@ -28,7 +28,7 @@ use quorate_health::rise_fall::{Health, RiseFall};
 use quorate_health::tcp::TcpConnector;
 use quorate_health::{ProbeFinding, process, schedule, unit};
 use quorate_protocol::outlook::PrintedPosition;
-use quorate_protocol::runner::effects::ProbeState;
+use quorate_protocol::runner::effects::{ProbeState, StepState, WatchResult};
 use quorate_protocol::types::Moment;
 use quorate_settings::node::NodeSettings;
 use quorate_settings::service::{Service, ServicePosition};
@@ -38,14 +38,12 @@ use quorate_settings::service_probe::{
 use quorate_settings::{duration, masks};
 use quorate_supervisor::child_limits;
 use quorate_system::clock;
-use quorate_system::init::Init;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::environment;
 
 use crate::launcher::Launcher;
 use crate::probe_program::{EXIT_SUCCESS, EXIT_WARNING, ProbeProgram, ProgramExecutor};
-use crate::unit::Unit;
 use crate::unit::watch::{TraceChange, UnitWatch};
 
 /// The maximum interval between the runs of a check while its service is starting, that is, until
@@ -238,44 +236,30 @@ impl ProbeCounter {
     }
 }
 
-impl ProbeThread<Vec<String>> {
-    /// Starts a thread that watches `units`. Its result lists the units that are running, or whose
-    /// state is unknown.
-    pub(super) fn running_units(units: Vec<String>, host: &ProbeHost) -> Self {
-        let waker = Arc::clone(&host.waker);
-        // If the thread cannot be started, no unit is reported.
+impl ProbeThread<Option<WatchResult>> {
+    /// Starts a thread that calls `inspect` at once, and then at every `interval`.
+    pub(super) fn step_state(
+        launcher: &Launcher,
+        interval: Duration,
+        mut inspect: impl FnMut() -> StepState + Send + 'static,
+    ) -> Self {
+        let waker = launcher.waker();
         let without_thread = |why| {
-            log::error!("units that run on this node are not noticed: {why}");
-            Vec::new()
+            log::error!("steps that run on this node by mistake are not noticed: {why}");
+            None
         };
-        let mut watches: Vec<_> = units.into_iter().map(UnitWatch::new).collect();
 
-        Self::start(&host.launcher, Vec::new(), without_thread, move |running| {
-            let before = lock(running).clone();
-            let mut new = Vec::new();
-            for watch in &mut watches {
-                let is_unchanged = watch.compare_traces() == TraceChange::Unchanged;
-                let name = watch.name();
-                // Do not query the init system if the unit was stopped last time, and its state
-                // files and processes have not changed since.
-                let was_stopped = !before.iter().any(|unit| unit == name);
-                if is_unchanged && was_stopped {
-                    continue;
-                }
+        Self::start(launcher, None, without_thread, move |latest| {
+            let began = clock::now();
+            let state = inspect();
+            let before = lock(latest).replace(WatchResult { state, began });
 
-                // A unit whose state cannot be determined counts as running.
-                let may_run = |init| Unit { init, name }.is_stopped() != Ok(true);
-                if Init::running().is_some_and(may_run) {
-                    new.push(name.to_owned());
-                }
-            }
-
-            let has_changed = new != before;
-            *lock(running) = new;
-            if has_changed {
+            // The state machine counts the results of a check. The frequent results of a unit
+            // matter only if they change, and must not keep an idle runner busy.
+            if interval > UNITS_INTERVAL || before.is_none_or(|before| before.state != state) {
                 waker.wake();
             }
-            UNITS_INTERVAL
+            interval
         })
     }
 }

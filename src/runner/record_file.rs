@@ -32,7 +32,7 @@ const CONTEXT_BYTES: usize = 1536;
 /// The space that is reserved for recording a failed run of a service.
 const FAILED_RUN_BYTES: usize = 640;
 /// The space that is reserved in the record file for one entry. Each service needs one entry for
-/// itself, and one for each of its addresses and routes.
+/// itself, and one for each of its addresses, routes and trusted checks.
 const ENTRY_BYTES: usize = 256;
 
 /// The content of the record file. Each address, route or step is recorded before it is applied to
@@ -89,7 +89,9 @@ pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> 
         let steps = service.run.iter().chain(&service.backup).filter(|step| step.has_stop());
         let entries = 1 + service.addresses.len() + service.routes.len();
         let step_bytes: usize = steps.map(|step| CONTEXT_BYTES + step.text_bytes()).sum();
-        FAILED_RUN_BYTES + entries * ENTRY_BYTES + step_bytes
+        let checked = service.run.iter().filter(|step| step.is_watched_by_check());
+        let trust_bytes: usize = checked.map(|step| ENTRY_BYTES + step.text_bytes()).sum();
+        FAILED_RUN_BYTES + entries * ENTRY_BYTES + step_bytes + trust_bytes
     };
     services.map(room).sum()
 }

@@ -612,6 +612,7 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
                 is_check_resident: resident,
                 user,
                 timeout,
+                stops_containers: false,
             }));
         }
         (None, None) => {

@@ -35,6 +35,7 @@ use std::time::Duration;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::runner::knowledge;
+use quorate_protocol::runner::messages::MasterRun;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
 use quorate_runner::files;
@@ -550,6 +551,20 @@ impl Services {
         let mut record = lock(&self.record);
         let services = &record.read(committed, SERVICE_RECORD).nodes.get(node)?.services;
         Some(services.get(main_service::NAME)?.addresses.clone())
+    }
+
+    /// Returns the services that `master` has reported as running in `term`.
+    fn runs_on(
+        &self,
+        master: &str,
+        term: Term,
+        committed: &Document,
+    ) -> BTreeMap<String, MasterRun> {
+        let mut record = lock(&self.record);
+        match record.read(committed, SERVICE_RECORD).nodes.get(master) {
+            Some(entry) if entry.term == term.0 => MasterRun::all(term.0, &entry.services),
+            Some(_) | None => BTreeMap::new(),
+        }
     }
 
     /// Returns the services that must not start on any node. Removed services are included so that

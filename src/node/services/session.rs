@@ -32,6 +32,7 @@
 mod reports;
 mod sampler;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
@@ -204,6 +205,13 @@ impl Services {
 
         let main_addresses =
             master.as_ref().and_then(|(_, name)| self.main_addresses_on(name, &committed));
+        // A master that is stopping may have stopped a service without recording that.
+        let master_runs = match followed(&status) {
+            Some((term, name)) if status.stopping_master.is_none() => {
+                self.runs_on(&name, term, &committed)
+            }
+            Some(_) | None => BTreeMap::new(),
+        };
         let stopped = self.stopped_or_removed(&committed);
         let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
         let confirmation = self.driver.fence_confirm_number();
@@ -234,6 +242,8 @@ impl Services {
             is_stopping_for_fault,
             maintenance,
             shared_failures,
+            master_runs,
+            dead_after_ms: milliseconds(committed.config.timing.dead_after()),
         }
     }
 

@@ -84,6 +84,10 @@ pub struct ScriptStep {
     pub is_check_resident: bool,
     pub user: Option<String>,
     pub timeout: Duration,
+    /// Whether `stop` stops the containers of the `command` step that follows. The runner can tell
+    /// without a `check` whether they run.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub stops_containers: bool,
 }
 
 impl Definition {
@@ -109,6 +113,17 @@ impl Step {
             Self::Unit { .. } => true,
             Self::Command { .. } => false,
         }
+    }
+
+    pub fn stops_containers(&self) -> bool {
+        matches!(self, Self::Script(script) if script.stops_containers)
+    }
+
+    /// Whether a node that is not master needs the step's `check` to find out that the step runs
+    /// there, and could then stop it (R330).
+    pub fn is_watched_by_check(&self) -> bool {
+        let Self::Script(script) = self else { return false };
+        script.stop.is_some() && script.check.is_some() && !script.stops_containers
     }
 
     /// Whether the service file declares that the program exits with code 0 on purpose (R295).

@@ -138,7 +138,7 @@ pub enum FailureCause {
     Other,
 }
 
-/// The observed state of the addresses, probes and units of one service.
+/// The observed state of the addresses, probes and watched steps of one service.
 ///
 /// The state machine never writes these fields. The caller changes some of them when it executes a
 /// [`ServiceOrder`], or when the service file changes:
@@ -148,7 +148,7 @@ pub enum FailureCause {
 /// | `has_new_addresses` | any change of the service | `ConfigureAddresses` |
 /// | `holds_addresses` | `HoldAddresses` | `ReleaseAddresses` |
 /// | `checks` | `StartChecks` | `StopChecks`, or a change of the checks |
-/// | `running_units` | `WatchUnits` | `StopWatchingUnits`, or any change of the service |
+/// | `watched` | `WatchSteps` | the next `WatchSteps`, or any change of the service |
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ServiceObservation {
     /// Whether the addresses in the service file may differ from the ones that are currently
@@ -169,8 +169,26 @@ pub struct ServiceObservation {
     pub refusal: Option<String>,
     /// Whether a check with `on_fail: down` has no result yet.
     pub is_unconfirmed: bool,
-    /// The watched units that may be running, or `None` if no units are being watched.
-    pub running_units: Option<Vec<String>>,
+    /// The latest result of each watched step, by its index in `run`. `None` until it has one.
+    pub watched: BTreeMap<usize, Option<WatchResult>>,
+}
+
+/// The result of one inspection of a watched step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WatchResult {
+    pub state: StepState,
+    /// When the inspection began.
+    pub began: Moment,
+}
+
+/// Whether a watched step is running on this machine. For a script, `Running` only means that its
+/// `check` passes, and `Stopped` that it fails.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StepState {
+    Running,
+    Stopped,
+    /// The inspection has no answer, for example because a `check` has timed out.
+    Unknown,
 }
 
 /// The combined result of a set of probes.
@@ -195,7 +213,7 @@ pub enum ProbeState {
 #[must_use]
 pub struct Effects {
     pub steps: Vec<(RunId, StepOrder)>,
-    /// Orders for addresses, probes and units, each with the name of its service.
+    /// Orders for addresses, probes and watched steps, each with the name of its service.
     pub services: Vec<(String, ServiceOrder)>,
     /// A file operation. The state machine waits for its result before it orders the next one.
     pub file: Option<FileOrder>,
@@ -225,7 +243,7 @@ pub enum StepOrder {
     Abandon,
 }
 
-/// An order for the addresses, probes or units of one service.
+/// An order for the addresses, probes or watched steps of one service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceOrder {
     /// Replace the configured addresses with those in the current service file.
@@ -243,9 +261,9 @@ pub enum ServiceOrder {
     RestartChecks,
     /// Discard the result of the `health` probes, and run them again immediately.
     RestartHealth,
-    /// Report which of these systemd units are running.
-    WatchUnits(Vec<String>),
-    StopWatchingUnits,
+    /// Report the state of exactly these steps of `run`. A step that is already being watched keeps
+    /// its result. An empty list ends the watch.
+    WatchSteps(Vec<AppliedStep>),
 }
 
 /// An operation on the service files or on the runner's record.

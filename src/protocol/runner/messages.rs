@@ -62,6 +62,36 @@ pub struct Situation {
     /// The services whose last failure on this node had a cause that affected all nodes. Such a
     /// failure does not count against this node (R177).
     pub shared_failures: BTreeSet<String>,
+    /// The services that the followed master has reported as running. Empty while that master is
+    /// stopping (R330).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub master_runs: BTreeMap<String, MasterRun>,
+    /// How long this node may keep following a master that is gone (`timing.dead_after`).
+    pub dead_after_ms: u64,
+}
+
+/// Identifies one uninterrupted run of a service on the master.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MasterRun {
+    pub term: u64,
+    /// The digest of the master's definition.
+    pub digest: String,
+    /// When the run began, by the master's wall clock. It is only compared for equality.
+    pub since_ms: u64,
+}
+
+impl MasterRun {
+    /// Returns the runs among the `services` that the master of `term` has reported.
+    pub fn all(term: u64, services: &BTreeMap<String, LocalService>) -> BTreeMap<String, Self> {
+        let running = services.iter().filter(|(_, it)| it.state == ServiceState::Running);
+        running
+            .filter_map(|(name, service)| {
+                let digest = service.digest.clone()?;
+                Some((name.clone(), Self { term, digest, since_ms: service.since_ms }))
+            })
+            .collect()
+    }
 }
 
 /// The kind of maintenance that was requested with `quorate maintenance on`.

@@ -29,6 +29,7 @@ mod sequence;
 pub mod short_runs;
 pub mod slow_failures;
 mod rerun;
+mod check_trust;
 mod cleanup;
 mod leftovers;
 // Used by the daemon

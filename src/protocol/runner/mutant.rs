@@ -32,6 +32,16 @@ pub(crate) enum RunnerRule {
     UnwritableRecord,
     /// R142: a unit that runs on a node without the lease is stopped.
     StrayUnit,
+    /// R142: a script that runs on a node without the lease is stopped.
+    StrayScript,
+    /// R330: the failure of a check earns trust only while the service runs on the master.
+    TrustNeedsRunningService,
+    /// R330: a check has to fail for longer than it takes to learn of a fault of the master.
+    TrustNeedsLastingFailure,
+    /// R330: the trust in a check is stored on disk, so that it survives a reboot.
+    TrustIsStored,
+    /// R330: a check loses its trust if the stop that it caused was useless or harmful.
+    TrustIsWithdrawn,
     /// R177: a node on which a service has failed is ineligible as master until the service has
     /// worked there again.
     FailedRunLasts,
@@ -59,7 +69,7 @@ pub(crate) enum RunnerRule {
 #[allow(dead_code, reason = "only tests/protocol uses it")]
 impl RunnerRule {
     /// The rules whose absence the randomized simulation must detect. The remaining rules are
-    /// covered by scripted tests.
+    /// covered by scripted tests, or by random runs of their own.
     pub(crate) const ALL: &[Self] = &[
         Self::RecordBeforeStart,
         Self::HolderBeforeStart,

@@ -23,6 +23,9 @@ pub struct StepRecord {
     /// The services that failed when this node last ran them (R177).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_runs: BTreeMap<String, FailedRun>,
+    /// The steps whose `check` is trusted on this node, each with the name of its service (R330).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub trusted_checks: Vec<(String, Step)>,
 }
 
 /// A failure of a service while this node was master.

@@ -41,6 +41,11 @@ impl Machine {
             let failed_run = service.failed_run.as_ref()?;
             Some((name, failed_run))
         });
+        let trusted_checks = self
+            .services
+            .iter()
+            .flat_map(|(name, service)| service.trusted_checks().map(move |step| (name, step)));
+        let recorded_checks = files.recorded.trusted_checks.iter().map(|(name, step)| (name, step));
         // The record on disk includes the number of the operator's last `quorate fence-confirm`.
         // That number matters only for the steps in the record. So if the record lists no steps, do
         // not rewrite it just to update the number.
@@ -48,6 +53,7 @@ impl Machine {
             confirmation == files.recorded.confirmation || files.recorded.steps.is_empty();
         let is_current = !observed.is_record_outdated
             && failed_runs.clone().eq(&files.recorded.failed_runs)
+            && trusted_checks.clone().eq(recorded_checks)
             && steps.clone().eq(&files.recorded.steps)
             && is_confirmation_current;
 
@@ -71,7 +77,10 @@ impl Machine {
             && self.services.values().all(|it| !it.has_lost_record || self.lease.is_some());
         if is_due && is_complete {
             let failed_runs = failed_runs.map(|(name, it)| (name.clone(), it.clone())).collect();
-            let record = StepRecord { steps: steps.cloned().collect(), confirmation, failed_runs };
+            let trusted_checks =
+                trusted_checks.map(|(name, step)| (name.clone(), step.clone())).collect();
+            let steps = steps.cloned().collect();
+            let record = StepRecord { steps, confirmation, failed_runs, trusted_checks };
             // Once the write completes, the disk lists only the steps in the new record. Treat all
             // other steps as unrecorded right away, so that none of them starts during the write.
             files.recorded.steps.retain(|it| record.steps.contains(it));

@@ -209,6 +209,12 @@ impl Machine {
                 service.failed_run = Some(run.clone());
             }
         }
+        for (name, step) in &files.recorded.trusted_checks {
+            let service = services.entry(name.clone()).or_insert_with(|| ServiceRun::new(name));
+            if keeps(RunnerRule::TrustIsStored) {
+                service.restore_trust(step.clone());
+            }
+        }
 
         Self {
             environment_of,

@@ -1,18 +1,11 @@
 //! Stops *foreign* steps, which may be running although this state machine has not started them.
 //!
 //! The init system, an operator, a trial run, or a runner whose record was lost may have started
-//! such a step. The methods here only schedule the step's `stop`, and `Cleanup` runs it.
-//!
-//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
-
-use alloc::sync::Arc;
+//! such a step. The methods here only schedule the step's `stop`, and `Cleanup` runs it. They
+//! stop it as a precaution, whereas `strays` stops a step that was found running.
 
 use super::{ServiceRun, UNKNOWN_TERM};
-use crate::runner::cleanup::master_term;
-use crate::runner::definition::{Definition, Role, Step};
-use crate::runner::effects::ServiceOrder;
-use crate::runner::messages::MaintenanceKind;
-use crate::runner::mutant::{RunnerRule, keeps};
+use crate::runner::definition::{Definition, Role};
 use crate::runner::round::Round;
 
 impl ServiceRun {
@@ -44,64 +37,6 @@ impl ServiceRun {
         }
     }
 
-    /// Stops systemd units that should run only on the master, if they are found running on this
-    /// node while it has no lease (R142). A service that is stopped cluster-wide is exempt, because
-    /// an operator may be running its units by hand.
-    pub(super) fn watch_units(&mut self, round: &mut Round<'_>) {
-        // Decide whether to watch for systemd units that belong on the master but run on this node.
-        // Do not watch while this runner is itself running or stopping the master's steps, or while
-        // the service is stopped cluster-wide.
-        let is_watched = round.lease.is_none()
-            && !self.is_stopped
-            && round.situation.maintenance != Some(MaintenanceKind::Stopped)
-            && self.master_sequence().is_none()
-            && master_term(self.cleanup.steps()).is_none()
-            && keeps(RunnerRule::StrayUnit);
-
-        // If nothing should be watched, use an empty definition. It has no units, so the code below
-        // ends the watch.
-        let definition = match &self.definition {
-            Some(definition) if is_watched => Arc::clone(definition),
-            Some(_) | None => Arc::default(),
-        };
-        let units = master_only_units(&definition);
-
-        // `running_units` is `None` while no units are being watched.
-        let order = match self.observed.running_units.clone() {
-            None if !units.is_empty() => ServiceOrder::WatchUnits(units),
-            Some(_) if units.is_empty() => ServiceOrder::StopWatchingUnits,
-            // Units are running that should not be. Stop them, and suspend the watch until they
-            // have stopped.
-            Some(running) if !running.is_empty() => {
-                self.stop_stray_units(&definition, &running, round);
-                ServiceOrder::StopWatchingUnits
-            }
-            Some(_) | None => return,
-        };
-
-        self.order(order, round);
-    }
-
-    /// Schedules the `stop` of each unit in `running` that is one of the master's steps. This node
-    /// is not master, so such a unit must not run here (R142).
-    fn stop_stray_units(
-        &mut self,
-        definition: &Definition,
-        running: &[String],
-        round: &mut Round<'_>,
-    ) {
-        let term = round.situation.follows.as_ref().map_or(UNKNOWN_TERM, |(term, _)| *term);
-        for applied in round.foreign_steps(&self.name, definition, Role::Master, term) {
-            if running.iter().any(|name| applied.step.unit() == Some(name)) {
-                round.effects.warnings.push(format!(
-                    "service {}: {} runs although this node is not master; stopping it",
-                    self.name, applied.step
-                ));
-                self.cleanup.add(applied);
-            }
-        }
-    }
-
     /// Schedules the cleanup of the steps that a trial run has failed to stop (R253). A trial run
     /// tests the service outside this state machine.
     ///
@@ -119,13 +54,4 @@ impl ServiceRun {
             }
         }
     }
-}
-
-/// Returns the units that are in the `run` steps, but not in the `backup` steps.
-fn master_only_units(definition: &Definition) -> Vec<String> {
-    let units = definition.run.iter().filter_map(Step::unit);
-    units
-        .filter(|name| !definition.backup.iter().any(|step| step.unit() == Some(name)))
-        .map(str::to_owned)
-        .collect()
 }

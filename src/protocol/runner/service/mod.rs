@@ -11,6 +11,7 @@
 //! | `restart_in_place` | excuses the checks while a single step restarts |
 //! | `planned_stop` | orders the services in a planned stop, and notices one that takes too long |
 //! | `foreign_steps` | stops steps that this state machine has not started |
+//! | `strays` | watches the steps of `run` while this node is not master |
 //! | `report` | builds the service's part of the report to the daemon |
 //!
 //! `wanted` is the goal, and `sequence` holds the steps that actually run:
@@ -31,6 +32,7 @@ mod failures;
 mod restart_in_place;
 mod planned_stop;
 mod foreign_steps;
+mod strays;
 mod report;
 
 use alloc::collections::BTreeSet;
@@ -41,8 +43,9 @@ use self::planned_stop::Overrun;
 pub(super) use self::planned_stop::StopGroup;
 use self::restart_in_place::CheckHistory;
 use crate::data::types::Moment;
+use crate::runner::check_trust::CheckTrust;
 use crate::runner::cleanup::{Cleanup, master_term};
-use crate::runner::definition::{Definition, Role};
+use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{ProbeState, ServiceObservation, ServiceOrder};
 use crate::runner::lease::Limits;
 use crate::runner::leftovers::Leftover;
@@ -107,7 +110,7 @@ pub(super) struct ServiceRun {
     /// Set while this service waits for another service to stop a step or release an address
     /// (R225).
     pub(super) leftover: Option<Leftover>,
-    /// The state of the addresses, probes and units, as observed in the latest round.
+    /// The state of the addresses, probes and watched steps, as observed in the latest round.
     observed: ServiceObservation,
     /// The steps that are starting, running or stopping.
     sequence: Option<Sequence>,
@@ -161,6 +164,8 @@ pub(super) struct ServiceRun {
     was_started_offline: bool,
     /// The progress of a rerun of the `backup` steps (R275).
     rerun: Rerun,
+    /// The steps of `run` that are watched by means of their `check`, each with its trust (R330).
+    checks: Vec<(Step, CheckTrust)>,
     /// The state in the last report to the daemon.
     state: ServiceState,
     /// When `state` last changed, in milliseconds since the Unix epoch. The next report replaces
@@ -195,7 +200,7 @@ impl ServiceRun {
         }
         self.time_wait(round);
         self.rerun_backup(round);
-        self.watch_units(round);
+        self.watch_strays(round);
         self.cleanup.advance(self.definition.as_deref(), round);
 
         // Then start what should be running: the addresses, the steps, and finally the checks.
@@ -488,6 +493,7 @@ impl ServiceRun {
         self.master_failures = Failures::default();
         self.backup_failures = Failures::default();
         self.keeps_failing = false;
+        self.define_checks();
 
         let Some(new) = self.definition.clone() else {
             self.failed_run = None;

@@ -185,6 +185,7 @@ pub(super) fn script(start: &str, stop: &str) -> Step {
         is_check_resident: false,
         user: None,
         timeout: START_TIMEOUT,
+        stops_containers: false,
     })
 }
 

@@ -10,10 +10,12 @@ use super::world::{Bus, Channel, Event, millis, time_of};
 use crate::runner::definition::Definition;
 use crate::runner::effects::{
     DaemonOrder, FileOrder, Input, Observations, ProbeState, ServiceObservation, ServiceOrder,
+    StepState, WatchResult,
 };
 use crate::runner::machine::Machine;
 use crate::runner::record::FoundRecord;
 use crate::tests::sim::clock::TrueTime;
+use crate::types::Moment;
 
 /// The state on a machine that survives a restart of the runner.
 pub(super) struct RunnerFiles {
@@ -205,10 +207,10 @@ impl Runner {
             service.health =
                 if is_healthy { ProbeState::Passes } else { ProbeState::Fails("".into()) };
             service.are_addresses_settled = true;
-            if !steps.holds(Resource::Unit)
-                && let Some(units) = &mut service.running_units
-            {
-                units.clear();
+            if let Some(result) = service.watched.values_mut().next() {
+                let is_held = steps.holds(Resource::Unit);
+                let state = if is_held { StepState::Running } else { StepState::Stopped };
+                *result = Some(WatchResult { state, began: Moment { boot_ns: 0, raw_ns: 0 } });
             }
         }
 
@@ -232,8 +234,9 @@ impl Runner {
             ServiceOrder::StopChecks => service.checks = None,
             // Simulated results are always current, so there is nothing to restart.
             ServiceOrder::RestartHealth | ServiceOrder::RestartChecks => {}
-            ServiceOrder::WatchUnits(units) => service.running_units = Some(units.clone()),
-            ServiceOrder::StopWatchingUnits => service.running_units = None,
+            ServiceOrder::WatchSteps(steps) => {
+                service.watched = steps.iter().map(|applied| (applied.index, None)).collect();
+            }
         }
     }
 
