@@ -25,8 +25,9 @@ use quorate_protocol::backoff::RESTARTS;
 use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
 use quorate_protocol::types::Moment;
 use quorate_runner::main_program;
+use quorate_settings::delegation::Delegation;
 use quorate_settings::paths::ResolvedPath;
-use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
+use quorate_supervisor::handle::{ProgramKind, RunSpec, check_cgroup, is_by_our_clocks};
 use quorate_supervisor::{exec, resume_timer};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::journal;
@@ -68,7 +69,7 @@ enum Next {
 pub fn run(options: &RunOptions, socket_path: &ResolvedPath) -> u8 {
     let words: Vec<_> = options.cmd.iter().map(|word| word.display().to_string()).collect();
     if options.job.is_none()
-        && let Err(refusal) = main_program::check_stoppable(&words)
+        && let Err(refusal) = main_program::check_stoppable(&words, Delegation::of_command)
     {
         return report_error(&refusal.message, exec::CANNOT_START);
     }
@@ -431,7 +432,7 @@ impl<'a> RunClient<'a> {
             planned_exit_after: PLANNED_EXIT_AFTER,
             group: self.group,
             needs_cgroup: self.options.containment == Containment::Required,
-            must_be_killable: self.options.job.is_none(),
+            kind: if self.options.job.is_some() { ProgramKind::Job } else { ProgramKind::Program },
         }
     }
 }

@@ -31,6 +31,7 @@ use log::Level;
 use quorate_client::client::Client;
 use quorate_protocol::signal::killed_by;
 use quorate_protocol::types::Moment;
+use quorate_runner::container::escaped::end_escaped;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
     Leftovers, ReadySupervisor, RunOutput, RunSpec, RunSupervisorHandle, SupervisorEvent,
@@ -371,6 +372,7 @@ impl<'a> MasterRun<'a> {
         // kept. Only `TooLate` and `Failed` overwrite an earlier value.
         let mut end = None;
         let mut is_supervisor_killed = false;
+        let mut escaped = None;
 
         loop {
             // This needs no timer, because each renewal of the lease is an event.
@@ -405,9 +407,17 @@ impl<'a> MasterRun<'a> {
                 RunEvent::Supervisor(SupervisorEvent::Failed(message)) => {
                     end = Some(CommandEnd::Failed(message))
                 }
+                RunEvent::Supervisor(SupervisorEvent::Escaped(work)) => {
+                    end = Some(CommandEnd::Failed(work.reason.clone()));
+                    escaped = Some(work);
+                }
                 RunEvent::Supervisor(SupervisorEvent::Closed) => break,
                 RunEvent::Signal(number) => self.forward_signal(number, supervisor),
-                RunEvent::Supervisor(SupervisorEvent::Spawned(_) | SupervisorEvent::Ending)
+                RunEvent::Supervisor(
+                    SupervisorEvent::Spawned(_)
+                    | SupervisorEvent::Containers(_)
+                    | SupervisorEvent::Ending,
+                )
                 | RunEvent::Time => {}
                 event @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
                     self.handle_daemon_event(event, client, Some(supervisor));
@@ -420,6 +430,9 @@ impl<'a> MasterRun<'a> {
         // another process killed it, the result is `Failed`.
         if is_supervisor_killed {
             return end.unwrap_or(CommandEnd::Late);
+        }
+        if let Some(Err(why)) = escaped.as_ref().map(end_escaped) {
+            log::error!("{why}");
         }
         end.unwrap_or_else(|| {
             CommandEnd::Failed("the supervisor of CMD was killed, and CMD with it".to_owned())

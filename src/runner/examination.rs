@@ -28,6 +28,7 @@ use std::sync::Arc;
 use quorate_protocol::runner::program::ProgramSetup;
 use quorate_protocol::text::program_name;
 use quorate_settings::config_files;
+use quorate_settings::delegation::Delegation;
 use quorate_settings::service::{Service, Step};
 use quorate_settings::service_probe::{OnProbeFailure, ServiceTest};
 use quorate_system::init::Init;
@@ -36,6 +37,7 @@ use quorate_system::{kill, users};
 use rustix::fs::{Access, access};
 
 use crate::addresses::Addresses;
+use crate::container::survey::ContainerStep;
 use crate::files::{self, Definitions};
 use crate::trial::TrialResult;
 use crate::unit::Unit;
@@ -238,7 +240,7 @@ pub(super) fn may_be_on_volume(program: &str) -> bool {
 
 /// Returns whether `step` might mount a volume. This is assumed for every script with a `start`
 /// command, and for every systemd mount unit.
-fn may_mount_volume(step: &Step) -> bool {
+pub(super) fn may_mount_volume(step: &Step) -> bool {
     match step {
         Step::Script(script) => script.start.is_some(),
         Step::Unit { name, .. } => name.rsplit('.').next() == Some("mount"),
@@ -315,6 +317,14 @@ pub(super) fn examine(
         }
     }
 
+    for step in service.run.iter().chain(&service.backup) {
+        if let Step::Command { command, setup, .. } = step
+            && let Err(why) = check_ownable(step, command, setup)
+        {
+            found.push((command[0].clone(), TrialResult::Error(why)));
+        }
+    }
+
     // Several steps may use the same program, so report each distinct result only once.
     for program in programs_of(service) {
         for result in examine_program(&program) {
@@ -324,6 +334,16 @@ pub(super) fn examine(
         }
     }
     found
+}
+
+/// Fails if the program of `step` would hand its work to a daemon in a way that its `command` does not
+/// show: in a script, or to the engine of another machine (R311).
+fn check_ownable(step: &Step, command: &[String], setup: &ProgramSetup) -> Result<(), String> {
+    let dir = Path::new(setup.dir.as_deref().unwrap_or("/"));
+    if let Some(delegation) = Delegation::in_script(command, dir) {
+        return Err(delegation.failure());
+    }
+    ContainerStep::apart(step).map_or(Ok(()), |step| step.check_local())
 }
 
 /// Checks a program and its user, and then the directory, variables and log of a `command` step.

@@ -40,7 +40,7 @@ const EXAMINE_SOONER: Duration = Duration::from_secs(3);
 /// file system.
 const FINISH_WITHIN: Duration = Duration::from_secs(60);
 /// The maximum length of a message in the results.
-const TEXT_BYTES_MAX: usize = 250;
+pub(super) const TEXT_BYTES_MAX: usize = 250;
 
 /// The input of an examination: the loaded services and this node's role.
 #[derive(Clone, PartialEq, Debug, Default)]

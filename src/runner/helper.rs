@@ -10,6 +10,8 @@
 //! | `as USER PROGRAM …` | runs a program as a user, or as the current user if `USER` is empty |
 //! | `rehearse USER PROGRAM SETUP` | tests whether `as` could start a program |
 //! | `unspared PROGRAM …` | runs a program without the runner's protection from the OOM killer |
+//! | `containers TASK USER LINE …` | runs the containers of a line, or answers a question about them |
+//! | `stop-containers STEP` | stops the containers of a step |
 //! | `each …` | runs several commands in sequence |
 //! | `unit-step NAME EVENT` | starts or checks a unit of a service |
 //! | `unit …` | implements the `service` hook, and stops a unit of a service |
@@ -28,7 +30,7 @@ use quorate_wire::environment;
 
 use crate::step::StepHost;
 use crate::unit::{JobOrder, Unit, UnitFault};
-use crate::{each, program, vip};
+use crate::{container, each, program, vip};
 
 /// The subcommand that starts this helper.
 pub const NAME: &str = "service-step";
@@ -98,6 +100,8 @@ pub fn run(argv: &[OsString]) -> u8 {
             print("quorate", &execute_unspared(program, arguments));
             return exec::CANNOT_START;
         }
+        [container::NAME, task, user, ref line @ ..] => return container::run(task, user, line),
+        [container::stop::NAME, step] => return container::stop::run(step),
         [each::NAME, ref argv @ ..] => ("quorate", each::run(argv).map_err(HookFailure::Failed)),
         ["unit-step", name, event] => return unit_step(name, event),
         ["unit", ref argv @ ..] => ("service", unit_hook(argv)),

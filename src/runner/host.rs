@@ -5,6 +5,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::BorrowedFd;
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_protocol::runner::definition::{Definition, Step};
@@ -18,6 +19,7 @@ use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::addresses::Addresses;
+use crate::container::{self, watch::ReadinessWatch};
 use crate::probes::{self, ProbeHost, ProbeThread, RunningChecks};
 use crate::step::prestart::Prestart;
 use crate::step::{RunnerInfo, StepHost, StepRun};
@@ -57,17 +59,30 @@ struct HostedService {
     /// The steps that are watched while this node is not master. The state machine chooses them.
     /// `define` ends the watch on any change, because the steps may be outdated.
     strays: StrayWatch,
+    /// One thread for each step with containers, which keeps this node ready for it.
+    readiness: Vec<ReadinessWatch>,
 }
 
 impl Host {
     /// Creates a host without services. `runner` is `None` in a trial run (`quorate service test`).
-    pub(super) fn open(runner: Option<RunnerInfo>, probes: ProbeHost) -> io::Result<Self> {
+    /// `ledgers` is the directory for the ledgers of containers.
+    pub(super) fn open(
+        runner: Option<RunnerInfo>,
+        ledgers: &Path,
+        probes: ProbeHost,
+    ) -> io::Result<Self> {
         let orphans = ProcessTree::of_strangers()?;
         let launcher = probes.launcher.clone();
 
         Ok(Self {
             addresses: Addresses::open()?,
-            steps: StepHost { runner, orphans, is_terminating: false, launcher },
+            steps: StepHost {
+                runner,
+                orphans,
+                is_terminating: false,
+                launcher,
+                ledgers: ledgers.to_owned(),
+            },
             probes,
             has_new_supervisor: false,
             runs: BTreeMap::new(),
@@ -99,8 +114,15 @@ impl Host {
         hosted.strays = StrayWatch::default();
         let Some(new) = &hosted.service else {
             hosted.health.clear();
+            hosted.readiness.clear();
             return;
         };
+
+        let has_new_steps =
+            old.as_ref().is_none_or(|old| old.run != new.run || old.backup != new.backup);
+        if has_new_steps && self.steps.runner.is_some() {
+            hosted.readiness = ReadinessWatch::of_service(new, &self.steps);
+        }
 
         // Restart the `health` probes if they have changed. If the `check` probes have changed,
         // only stop them, because the state machine decides when they start.
@@ -116,7 +138,9 @@ impl Host {
     /// this node is a candidate in `term`.
     pub(super) fn prestart(&mut self, term: u64, now: Moment) {
         let main = self.services.get(main_service::NAME).and_then(|hosted| hosted.service.as_ref());
-        if let Some(step @ Step::Command { setup, .. }) = main.and_then(|it| it.run.first())
+        let [run, _] = main.map(|it| container::steps_of(it)).unwrap_or_default();
+        if let Some(step @ Step::Command { setup, .. }) =
+            run.iter().find(|it| !it.stops_containers())
             && setup.is_from_command_line
         {
             self.prestart.begin(term, main_service::NAME, step, &self.steps, now);
@@ -125,6 +149,14 @@ impl Host {
 
     pub(super) fn dismiss_prestarted(&mut self) {
         self.prestart.dismiss(&self.steps.launcher);
+    }
+
+    /// Returns why the containers of each service could not start on this node.
+    pub(super) fn container_defects(&self) -> impl Iterator<Item = (&String, String)> {
+        let services = self.services.iter();
+        services.filter_map(|(name, it)| {
+            Some((name, it.readiness.iter().find_map(ReadinessWatch::defect)?))
+        })
     }
 
     /// Returns the current state of all steps and services, as input for the state machine.
@@ -204,7 +236,7 @@ impl Host {
             // If a step has only just got its supervisor process, start the step in the next
             // iteration of the runner's loop. Before that iteration, the runner checks whether it
             // has lost the daemon while the supervisor was being launched (R250).
-            let has_just_got_supervisor = run.await_supervisor(now);
+            let has_just_got_supervisor = run.await_supervisor(now, &self.steps);
             if has_just_got_supervisor {
                 self.has_new_supervisor = true;
             } else {
@@ -288,7 +320,11 @@ impl Host {
                     None => Vec::new(),
                 };
             }
-            ServiceOrder::WatchSteps(steps) => hosted.strays.set(&steps, &self.probes.launcher),
+            ServiceOrder::WatchSteps(steps) => {
+                if let Some(service) = &hosted.service {
+                    hosted.strays.set(&steps, service, &self.steps);
+                }
+            }
         }
 
         // Tell `self.addresses` after every order whether the service's addresses belong on this
@@ -320,12 +356,13 @@ impl Host {
 
 /// Extracts the parts of `service` that the state machine needs.
 pub(super) fn definition(service: &Service, addresses: &Addresses) -> Definition {
+    let [run, backup] = container::steps_of(service);
     Definition {
         digest: service.digest.clone(),
         addresses: service.addresses.iter().map(|address| address.ip.to_string()).collect(),
         is_permanent: addresses.would_outlive(service),
-        run: service.run.clone(),
-        backup: service.backup.clone(),
+        run,
+        backup,
         grace: service.grace,
         stop: service.stop,
         moves_on_failure: service.on_fail == OnServiceFailure::Move,

@@ -49,6 +49,7 @@ mod probe_program;
 mod stray_watch;
 pub mod helper;
 mod program;
+pub mod container;
 pub mod main_program;
 pub mod each;
 pub mod unit;
@@ -74,6 +75,7 @@ use quorate_protocol::runner::effects::{
 };
 use quorate_protocol::runner::machine::{EnvironmentOf, Machine, RoleContext};
 use quorate_protocol::runner::record::{Environment, FoundRecord};
+use quorate_protocol::text::one_line;
 use quorate_protocol::types::Moment;
 use quorate_settings::node::{LogFormat, NodeSettings};
 use quorate_settings::node_file::read_own_settings;
@@ -90,7 +92,9 @@ use quorate_system::timer::{BootTimer, expiry_for};
 use quorate_system::trusted_path::Owners;
 use quorate_system::trusted_path::volume::{self, SharedTop};
 use quorate_wire::environment;
-use quorate_wire::services::{RunnerMessage, RunnerOrder, RunnerReport, Situation};
+use quorate_wire::services::{
+    RunnerExamination, RunnerMessage, RunnerOrder, RunnerReport, Situation,
+};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
@@ -280,7 +284,7 @@ impl Runner {
             started: clock::now(),
             daemon_variables: program.map(|program| program.variables).unwrap_or_default().into(),
         };
-        let mut host = Host::open(Some(info), probes)?;
+        let mut host = Host::open(Some(info), &directory, probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
 
         Ok(Self {
@@ -457,7 +461,7 @@ impl Runner {
 
     /// Sends a report of the state machine to the daemon, together with the examiner's results.
     fn report(&mut self, report: RunnerReport) {
-        let examination = Box::new(self.examiner.results());
+        let examination = Box::new(self.examination());
         let mut report = RunnerReport { examination, can_signal: true, ..report };
         self.reported = Some(report.clone());
         // A defect, such as a missing program, is reported as an *obstacle*, which makes this node
@@ -469,9 +473,21 @@ impl Runner {
         self.link.execute(DaemonOrder::Report(report));
     }
 
+    /// Returns the examiner's results, with the defects of containers.
+    fn examination(&self) -> RunnerExamination {
+        let mut results = self.examiner.results();
+        for (name, why) in self.host.container_defects() {
+            if !self.machine.situation().stopped.contains(name) {
+                let why = one_line(&why, examiner::TEXT_BYTES_MAX);
+                results.defects.entry(name.clone()).or_insert(why);
+            }
+        }
+        results
+    }
+
     /// Sends the last report again if the examiner's results have changed since.
     fn report_examination(&mut self) {
-        let results = self.examiner.results();
+        let results = self.examination();
         if let Some(report) = self.reported.take_if(|report| *report.examination != results) {
             self.report(report);
         }

@@ -19,6 +19,7 @@ use quorate_wire::environment::{self, DAEMON_ONLY};
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
+use crate::container::survey::ContainerStep;
 use crate::program::{self, DIRECTORY};
 
 /// The service `main`, with what its program inherits from the daemon.
@@ -32,7 +33,7 @@ pub struct MainProgram {
 impl MainProgram {
     /// Finds the program of `definition`, and takes the variables of this process.
     pub fn find(definition: &MainDefinition) -> Result<Self, Failure> {
-        check_stoppable(&definition.command)?;
+        check_stoppable(&definition.command, Delegation::of_step)?;
         let path = absolute(&search(&definition.command[0])?)?;
         let exit = if path.exists() { Exit::Permission } else { Exit::NoInput };
         let path = path.into_os_string().into_string().map_err(|path| {
@@ -46,7 +47,13 @@ impl MainProgram {
             |name: &OsStr| name != DIRECTORY && DAEMON_ONLY.iter().all(|own| name != *own);
         let inherited = std::env::vars_os().filter(|(name, _)| is_inherited(name));
         let directory = working_directory().map(|path| (DIRECTORY.into(), path.into()));
-        Ok(Self { definition, variables: inherited.chain(directory).collect() })
+        let variables: Vec<_> = inherited.chain(directory).collect();
+
+        let step = definition.service().run.pop().expect("CMD is the last step");
+        if let Some(step) = ContainerStep::of(&step, variables.clone(), Path::new("")) {
+            step.check_local().map_err(|why| Failure::new(Exit::Config, why))?;
+        }
+        Ok(Self { definition, variables })
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -61,15 +68,18 @@ impl MainProgram {
 }
 
 /// Fails if quorate could not end the work of `command`, which comes from a command line (R310, R311).
-pub fn check_stoppable(command: &[String]) -> Result<(), Failure> {
+/// `examine` finds the work that the caller cannot own.
+pub fn check_stoppable(
+    command: &[String],
+    examine: fn(&[String]) -> Option<Delegation>,
+) -> Result<(), Failure> {
     // The step in the advice needs an absolute path. The caller reports a missing program.
     let mut words = command.to_vec();
     if let Ok(path) = search(&words[0]).and_then(|path| Ok(absolute(&path)?)) {
         words[0] = path.display().to_string();
     }
 
-    let dir = working_directory().unwrap_or_else(|| "/".into());
-    if let Some(it) = Delegation::of(&words, &dir.display().to_string()) {
+    if let Some(it) = examine(&words).or_else(|| Delegation::in_script(&words, Path::new(""))) {
         let message = format!("{}\n  {}", it.problem(), it.advice_for_program());
         return Err(Failure::new(Exit::Config, message));
     }

@@ -21,8 +21,9 @@ use quorate_system::trusted_path::{self, Owners};
 use quorate_system::{kill, users};
 use rustix::fs::Mode;
 use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
+use rustix::stdio::{dup2_stderr, dup2_stdout};
 
-use crate::{helper, unit};
+use crate::{container, helper, unit};
 
 /// The helper's task that rehearses a start.
 pub(super) const REHEARSE: &str = "rehearse";
@@ -48,6 +49,28 @@ pub(super) fn setup_variable(setup: &ProgramSetup) -> (String, String) {
 /// reason.
 #[expect(clippy::disallowed_methods, reason = "the programs of services start here only")]
 pub(super) fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
+    detach();
+    let prepared = inherited_setup().and_then(|setup| {
+        // Only a `command` step has this variable.
+        if std::env::var_os(SETUP_VARIABLE).is_some() {
+            kill::check_killable(program)?;
+        }
+        let variables = prepare(user, program, &setup)?;
+        redirect_output(&setup).map(|()| variables)
+    });
+
+    match prepared {
+        Ok(variables) => {
+            let mut command = Command::new(file_of(program));
+            command.args(arguments).env_remove(SETUP_VARIABLE).envs(variables);
+            format!("cannot start {program}: {}", command.exec())
+        }
+        Err(why) => why,
+    }
+}
+
+/// Separates this process from the runner.
+pub(super) fn detach() {
     // Start a new session. The runner can then tell by the session id which processes the program
     // has left behind, and which are the runner's own.
     //
@@ -59,13 +82,6 @@ pub(super) fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
     let _ = setsid();
     // The program must not inherit the runner's CPU priority and OOM score.
     child_limits::spare_no_longer();
-
-    let mut command = Command::new(file_of(program));
-    command.args(arguments);
-    match prepare(user, program, &mut command) {
-        Ok(()) => format!("cannot start {program}: {}", command.exec()),
-        Err(why) => why,
-    }
 }
 
 /// Returns the file that is executed for `program`, the first word of a command.
@@ -73,30 +89,42 @@ pub(super) fn file_of(program: &str) -> &str {
     if program == OWN_PROGRAM { helper::PROGRAM } else { program }
 }
 
-/// Applies the setup from `SETUP_VARIABLE` to this process and to `command`, which runs `program`.
-fn prepare(user: &str, program: &str, command: &mut Command) -> Result<(), String> {
-    let setup = match std::env::var(SETUP_VARIABLE) {
-        // Only a `command` step has this variable.
-        Ok(json) => kill::check_killable(program).and_then(|()| setup_from(&json))?,
-        Err(_) => ProgramSetup::default(),
-    };
+/// Returns the setup that the runner has given this process.
+pub(super) fn inherited_setup() -> Result<ProgramSetup, String> {
+    std::env::var(SETUP_VARIABLE).map_or_else(|_| Ok(Default::default()), |json| setup_from(&json))
+}
+
+/// Returns whether the variable `name` is meant for the helper alone.
+pub(super) fn is_internal(name: &str) -> bool {
+    [SETUP_VARIABLE, container::LEDGERS].contains(&name)
+}
+
+/// Gives this process the `user`, the directory and the umask of `program`. Returns the variables
+/// that the program gets in addition to those of this process.
+pub(super) fn prepare(
+    user: &str,
+    program: &str,
+    setup: &ProgramSetup,
+) -> Result<Vec<(String, OsString)>, String> {
     if !setup.is_from_command_line {
         umask(Mode::WGRP | Mode::WOTH);
     } else if setup.dir.is_none() {
         enter_daemons_directory()?;
     }
 
-    let Entered { variables, warnings } = enter(user, program, &setup)?;
+    let Entered { variables, warnings } = enter(user, program, setup)?;
     for warning in warnings {
         helper::print("quorate", &warning);
     }
-    command.env_remove(SETUP_VARIABLE).envs(variables);
+    Ok(variables)
+}
 
-    if let Some(path) = &setup.log {
-        let [stdout, stderr] = files::open_log(path)?;
-        command.stdout(stdout).stderr(stderr);
-    }
-    Ok(())
+/// Makes the `log` of `setup` the standard output and the standard error of this process.
+pub(super) fn redirect_output(setup: &ProgramSetup) -> Result<(), String> {
+    let Some(path) = &setup.log else { return Ok(()) };
+    let log = files::open_log(path)?;
+    let redirected = dup2_stdout(&log).and_then(|()| dup2_stderr(&log));
+    redirected.map_err(|errno| files::unusable("log", path, &errno.into()))
 }
 
 /// Enters the daemon's directory by its name, which may lead to a new release by now. The inherited

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use quorate_disk::spare_file::SpareFile;
 use quorate_disk::state_dir::{StateDir, UNFINISHED_FILE};
+use quorate_protocol::runner::definition::Step;
 use quorate_protocol::runner::record::StepRecord;
 use quorate_settings::service::Service;
 use quorate_system::clock;
@@ -23,6 +24,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use crate::addresses::RecordedAddress;
+use crate::container;
 
 /// The name of the record file, which lists what to clean up after a crash. It is in the runner's
 /// directory, and exists only while the node has services or there is something to clean up.
@@ -86,7 +88,7 @@ impl Applied {
 /// Returns the number of bytes that the record needs when all steps of `services` are started.
 pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> usize {
     let room = |service: &Arc<Service>| {
-        let steps = service.run.iter().chain(&service.backup).filter(|step| step.has_stop());
+        let steps = container::steps_of(service).into_iter().flatten().filter(Step::has_stop);
         let entries = 1 + service.addresses.len() + service.routes.len();
         let step_bytes: usize = steps.map(|step| CONTEXT_BYTES + step.text_bytes()).sum();
         let checked = service.run.iter().filter(|step| step.is_watched_by_check());

@@ -7,7 +7,7 @@ use quorate_protocol::types::Moment;
 use quorate_system::clock;
 use quorate_system::init::Init;
 use quorate_system::pidfd::PidFd;
-use quorate_system::procfs::{Process, name_of};
+use quorate_system::procfs::{self, Process, name_of};
 use quorate_wire::service_programs::{
     ProgramAction, ProgramOutcome, ProgramQuery, ProgramSignal, ServiceProcess,
 };
@@ -34,9 +34,14 @@ pub(super) fn answer(
         return outcome;
     }
 
-    for (step, id) in host.runs_of(name).filter_map(StepRun::master_program) {
-        match act_on(step, id, query.action, node) {
-            Ok(process) => outcome.processes.extend(process),
+    let mut reached = 0;
+    for run in host.runs_of(name) {
+        let Some((step, id)) = run.master_program() else { continue };
+        match act_on(run, step, id, query.action, node) {
+            Ok(processes) => {
+                reached += usize::from(!processes.is_empty());
+                outcome.processes.extend(processes);
+            }
             Err(error) => outcome.problems.push(format!(
                 "the service runner of {node} cannot reach process {} of {name}: {error}",
                 id.0
@@ -47,7 +52,7 @@ pub(super) fn answer(
     let service = host.services().find(|service| service.name == *name);
     let steps = service.map(|service| service.run.as_slice()).unwrap_or_default();
     let commands = steps.iter().filter(|step| matches!(step, Step::Command { .. })).count();
-    if outcome.processes.len() + outcome.problems.len() < commands {
+    if reached + outcome.problems.len() < commands {
         outcome.problems.push(format!(
             "a program of {name} is not running on {node}: see quorate service list"
         ));
@@ -57,31 +62,42 @@ pub(super) fn answer(
     outcome
 }
 
-/// Performs `action` on the process `id`, and describes that process. Returns `None` if it has exited,
-/// or has not executed the program of `step` yet.
+/// Performs `action` on the process `id`, and describes that process. For a proxy, which passes a
+/// signal on, its containers are described instead. Returns nothing if the process has exited, or has
+/// not executed the program of `step` yet.
 fn act_on(
+    run: &StepRun,
     step: &Step,
     id: (i32, u64),
     action: ProgramAction,
     node: &str,
-) -> io::Result<Option<ServiceProcess>> {
+) -> io::Result<Vec<ServiceProcess>> {
     let (pid, _) = id;
     let Some(process) = Process::read(pid)?.filter(|it| it.id() == id && !it.is_dead()) else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
-    let name = name_of(pid);
-    if is_launcher(&name, step) {
-        return Ok(None);
+    if run.containers.is_none() && is_launcher(&name_of(pid), step) {
+        return Ok(Vec::new());
     }
+
+    let containers = run.containers.iter().flatten().filter(|id| procfs::is_alive(**id));
+    let mut shown: Vec<_> = containers.map(|(pid, _)| *pid).collect();
+    if shown.is_empty() {
+        shown.push(pid);
+    }
+    let describe = |pid| ServiceProcess { node: node.to_owned(), pid, name: name_of(pid) };
+    let described = shown.into_iter().map(describe).collect();
 
     if let ProgramAction::Signal(signal) = action {
         let pinned = match PidFd::of(&process) {
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => return Ok(None),
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => {
+                return Ok(Vec::new());
+            }
             opened => opened?,
         };
         pinned.signal(signal_of(signal))?;
     }
-    Ok(Some(ServiceProcess { node: node.to_owned(), pid, name }))
+    Ok(described)
 }
 
 /// Returns whether a process with this `name` is still one of the helpers that start the program of

@@ -18,8 +18,9 @@
 //! ```
 //!
 //! A step takes the lower path if the lease is lost, or if it has to stop while `start` is still
-//! running. A `command` step skips `starting`, `disarmed` and `undoing`. A *cleanup* is a run that
-//! only executes `stop`, for a step whose original supervisor is gone.
+//! running. A `command` step skips `disarmed` and `undoing`, and also `starting` unless it has
+//! containers. A *cleanup* is a run that only executes `stop`, for a step whose original supervisor
+//! is gone.
 //!
 //! The stage determines which `Supervisor` the run has. It is `Launching` only while preparing, and
 //! `Closed` exactly in the last two stages.
@@ -51,7 +52,7 @@
 
 mod hook_driver;
 pub(super) mod prestart;
-mod programs;
+pub(super) mod programs;
 mod unit_restarts;
 
 use std::ffi::OsString;
@@ -70,7 +71,9 @@ use quorate_protocol::types::Moment;
 use quorate_settings::service::Service;
 use quorate_supervisor::channel::ChannelMessage;
 use quorate_supervisor::child_limits::ChildLimits;
-use quorate_supervisor::handle::{ReadySupervisor, RunSupervisorHandle, SupervisorEvent};
+use quorate_supervisor::handle::{
+    ProgramKind, ReadySupervisor, RunSupervisorHandle, SupervisorEvent,
+};
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::hooks::messages::{HookCommand, StopNotice};
 use quorate_supervisor::kill_backoff::KillBackoff;
@@ -80,6 +83,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 use self::programs::{command_line, inherited_variables};
 use self::unit_restarts::UnitRestarts;
+use crate::container;
 use crate::launcher::{IdleSupervisor, Launch, Launcher};
 use crate::probes::{CheckResult, ProbeThread};
 use crate::unit_check::UnitCheck;
@@ -100,6 +104,8 @@ pub(super) struct StepHost {
     /// Whether the runner is shutting down.
     pub(super) is_terminating: bool,
     pub(super) launcher: Launcher,
+    /// The directory with the ledgers of containers.
+    pub(super) ledgers: PathBuf,
 }
 
 /// The information that a supervisor needs to finish its work if the runner dies.
@@ -131,7 +137,7 @@ impl RunnerInfo {
 enum Stage {
     /// The supervisor is being launched, or is not ready yet.
     Preparing,
-    /// The `start` program is running.
+    /// The `start` program is running, or the containers of a `command` are being started.
     Starting,
     /// The step is running, and is checked periodically.
     Started,
@@ -202,6 +208,8 @@ pub(super) struct StepRun {
     pid: Option<Pid>,
     /// The id and the start time of the main process of a `command` step, which may have exited.
     program: Option<(i32, u64)>,
+    /// The same for the visible first processes of its containers, once those have started.
+    pub(super) containers: Option<Vec<(i32, u64)>>,
     /// A supervisor that the runner has given up on. It is kept here until `Host` kills it.
     abandoned: Option<HookSupervisorHandle>,
     stage: Stage,
@@ -285,6 +293,7 @@ impl StepRun {
             notice: None,
             pid: None,
             program: None,
+            containers: None,
             abandoned: None,
             stage: Stage::Preparing,
             is_ready: false,
@@ -310,7 +319,7 @@ impl StepRun {
     /// Checks whether the background thread that launches this step's supervisor process has
     /// finished, and if so, takes the process over. Cancels the launch if the step should stop or
     /// the lease has expired. Returns whether the step has just got its supervisor.
-    pub(super) fn await_supervisor(&mut self, now: Moment) -> bool {
+    pub(super) fn await_supervisor(&mut self, now: Moment, host: &StepHost) -> bool {
         let Supervisor::Launching(launch, deadline) = &self.supervisor else { return false };
 
         // Adopt the new deadlines directly, because there is no supervisor to send them to yet.
@@ -325,7 +334,7 @@ impl StepRun {
             None if now.may_have_reached(*deadline) => Err(io::ErrorKind::TimedOut.into()),
             None => return false,
         };
-        if let Err(error) = launched.and_then(|idle| self.begin(idle)) {
+        if let Err(error) = launched.and_then(|idle| self.begin(idle, host)) {
             self.close(&format!("cannot start its supervisor: {error}"));
             return false;
         }
@@ -345,18 +354,18 @@ impl StepRun {
     }
 
     /// Takes over a newly started supervisor. A `command` step starts its program immediately.
-    fn begin(&mut self, idle: IdleSupervisor) -> io::Result<()> {
+    fn begin(&mut self, idle: IdleSupervisor, host: &StepHost) -> io::Result<()> {
         self.pid = idle.pid();
         self.supervisor = match idle {
             IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
             IdleSupervisor::Command(ready) => {
                 let (spec, limits) = self
-                    .run_spec()
+                    .run_spec(host)
                     .zip(self.limits)
                     .expect("this supervisor is launched only for a `command` step with a lease");
 
-                self.stage = Stage::Started;
-                self.is_verified = true;
+                self.is_verified = spec.kind != ProgramKind::Proxy;
+                self.stage = if self.is_verified { Stage::Started } else { Stage::Starting };
                 Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
             }
         };
@@ -431,7 +440,7 @@ impl StepRun {
     ///
     /// `service` is the present definition of the step's service, unless its file has been deleted.
     pub(super) fn advance(&mut self, now: Moment, service: Option<&Service>, host: &StepHost) {
-        self.receive(now);
+        self.receive(now, host);
         self.receive_resident_check(now);
 
         match (&self.supervisor, self.new_limits) {
@@ -472,11 +481,11 @@ impl StepRun {
     }
 
     /// Handles all reports that the supervisor has sent, without blocking.
-    fn receive(&mut self, now: Moment) {
+    fn receive(&mut self, now: Moment, host: &StepHost) {
         loop {
             match &self.supervisor {
                 Supervisor::Command(handle) => match handle.next_report() {
-                    Some(event) => self.on_command_event(event),
+                    Some(event) => self.on_command_event(event, host),
                     None => return,
                 },
                 Supervisor::Hooks(handle) => match handle.try_receive() {
@@ -490,9 +499,20 @@ impl StepRun {
     }
 
     /// Handles a report from the supervisor of a `command` step.
-    fn on_command_event(&mut self, event: SupervisorEvent) {
+    fn on_command_event(&mut self, event: SupervisorEvent, host: &StepHost) {
         match event {
             SupervisorEvent::Spawned(id) => self.program = Some(id),
+            SupervisorEvent::Containers(ids) => {
+                self.containers = Some(ids);
+                self.is_verified = true;
+                if self.stage == Stage::Starting {
+                    self.stage = Stage::Started;
+                }
+            }
+            SupervisorEvent::Escaped(work) => {
+                self.fail(&work.reason);
+                host.launcher.submit(move || container::escaped::end_escaped_later(work));
+            }
             // The end of the program is expected if a stop was requested.
             SupervisorEvent::Ended { .. } | SupervisorEvent::Ending if self.wants_stop => {}
             // The program has exited successfully but left processes behind, as a forking daemon
@@ -539,7 +559,7 @@ impl StepRun {
             self.wants_stop = true;
         }
 
-        if self.wants_stop && self.stage == Stage::Started {
+        if self.wants_stop && matches!(self.stage, Stage::Starting | Stage::Started) {
             self.stage = Stage::Stopping;
             // Set the kill deadline to `limits.kill`. `stop` can only make the deadline earlier,
             // and `postpone` can only make it later, so call both.

@@ -10,16 +10,19 @@ use log::Level;
 use quorate_protocol::runner::definition::{ScriptStep, Step};
 use quorate_protocol::runner::effects::{StepState, WatchResult};
 use quorate_protocol::runner::record::AppliedStep;
-use quorate_settings::duration;
+use quorate_settings::service::Service;
 use quorate_supervisor::exec;
 use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::init::Init;
 use quorate_system::logger::repeated;
 use quorate_wire::environment;
 
-use crate::launcher::Launcher;
+use crate::container;
+use crate::container::survey::ContainerStep;
+use crate::container::watch::StrayContainers;
 use crate::probe_program::{EXIT_SUCCESS, ProbeProgram, ProgramExecutor};
 use crate::probes::{ProbeThread, UNITS_INTERVAL};
+use crate::step::StepHost;
 use crate::unit::Unit;
 use crate::unit::watch::{TraceChange, UnitWatch};
 
@@ -33,11 +36,12 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct StrayWatch(BTreeMap<usize, ProbeThread<Option<WatchResult>>>);
 
 impl StrayWatch {
-    /// Watches exactly `steps`. A step that is already being watched keeps its thread.
-    pub(super) fn set(&mut self, steps: &[AppliedStep], launcher: &Launcher) {
+    /// Watches exactly `steps`, which belong to `service`. A step that is already being watched keeps
+    /// its thread.
+    pub(super) fn set(&mut self, steps: &[AppliedStep], service: &Service, host: &StepHost) {
         self.0.retain(|index, _| steps.iter().any(|applied| applied.index == *index));
         for applied in steps {
-            self.0.entry(applied.index).or_insert_with(|| watch(applied, launcher));
+            self.0.entry(applied.index).or_insert_with(|| watch(applied, service, host));
         }
     }
 
@@ -46,18 +50,27 @@ impl StrayWatch {
     }
 }
 
-fn watch(applied: &AppliedStep, launcher: &Launcher) -> ProbeThread<Option<WatchResult>> {
-    match (&applied.step, applied.step.unit()) {
-        (_, Some(name)) => ProbeThread::step_state(launcher, UNITS_INTERVAL, unit_state(name)),
-        (Step::Script(script @ ScriptStep { check: Some(check), .. }), None)
-            if !script.stops_containers =>
-        {
-            ProbeThread::step_state(launcher, CHECK_INTERVAL, check_state(applied, script, check))
-        }
-        (Step::Script(_) | Step::Unit { .. } | Step::Command { .. }, None) => {
-            ProbeThread::step_state(launcher, duration::LONGEST, || StepState::Unknown)
-        }
+fn watch(
+    applied: &AppliedStep,
+    service: &Service,
+    host: &StepHost,
+) -> ProbeThread<Option<WatchResult>> {
+    let launcher = &host.launcher;
+    if let Some(name) = applied.step.unit() {
+        return ProbeThread::step_state(launcher, UNITS_INTERVAL, unit_state(name));
     }
+    if let Step::Script(script @ ScriptStep { check: Some(check), .. }) = &applied.step {
+        let inspect = check_state(applied, script, check);
+        return ProbeThread::step_state(launcher, CHECK_INTERVAL, inspect);
+    }
+
+    // Any other watched step stops the containers of the next one.
+    let [run, _] = container::steps_of(service);
+    let next = run.get(applied.index + 1);
+    let step = next.and_then(|step| ContainerStep::on(host, step, &applied.context.environment));
+    let mut strays = step.map(StrayContainers::new);
+    let inspect = move || strays.as_mut().map_or(StepState::Unknown, StrayContainers::look);
+    ProbeThread::step_state(launcher, UNITS_INTERVAL, inspect)
 }
 
 /// Returns a function that determines the state of the unit `name`.

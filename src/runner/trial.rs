@@ -3,9 +3,11 @@
 //! supervisors and environment that the service runner uses.
 
 use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,6 +32,7 @@ use quorate_wire::services::{LocalService, ServiceState, Situation};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
 use crate::addresses::Addresses;
+use crate::container::survey::ContainerStep;
 use crate::files::ServiceSources;
 use crate::host::{self, Host};
 use crate::probes::{ProbeExecutor, ProbeHost};
@@ -168,10 +171,14 @@ impl Trial {
         addresses.held_elsewhere("")
     }
 
-    /// Runs the `health` probes and `position` once.
+    /// Runs the `health` probes and `position` once, and asks the engines of containers.
     pub fn probe(&self, service: &Service) -> Vec<TrialResult> {
         let mut results: Vec<_> =
             service.health.iter().map(|probe| self.probe_once(service, "health", probe)).collect();
+
+        // The runner fetches a missing image, and waits for an engine that is down.
+        let containers = service.run.iter().chain(&service.backup).filter_map(ContainerStep::apart);
+        results.extend(containers.filter_map(|step| step.obstacle()).map(TrialResult::Warning));
 
         if let Some(position) = &service.position {
             let mut executor = ProbeExecutor::new(&service.name, "position", &self.probes);
@@ -227,6 +234,24 @@ impl Trial {
     /// Starts the service's `run` steps, waits until the service has worked for `span`, and then
     /// stops the steps. The service's addresses and routes are not added.
     pub fn run_steps(&self, service: &Service, span: Duration) -> io::Result<StepResults> {
+        if service.run.iter().all(|step| ContainerStep::apart(step).is_none()) {
+            return self.run_steps_with(service, span, Path::new(""));
+        }
+
+        // The ledgers of the service runner may be in use.
+        let ledgers = std::env::temp_dir().join(format!("quorate-{}", clock::now().boot_ns));
+        DirBuilder::new().mode(0o700).create(&ledgers)?;
+        let results = self.run_steps_with(service, span, &ledgers);
+        fs::remove_dir_all(&ledgers).and(results)
+    }
+
+    /// `ledgers` is the directory for the ledgers of containers.
+    fn run_steps_with(
+        &self,
+        service: &Service,
+        span: Duration,
+        ledgers: &Path,
+    ) -> io::Result<StepResults> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGINT, SIGTERM])?;
         if let Some(writer) = logger::start(&self.settings.id, log::LevelFilter::Info, false) {
             spawn("log", move || writer.run())?;
@@ -239,7 +264,7 @@ impl Trial {
             health: Vec::new(),
             ..service.clone()
         };
-        let (mut machine, mut host) = self.begin(steps_only)?;
+        let (mut machine, mut host) = self.begin(steps_only, ledgers)?;
 
         // The loop has two phases. It runs the steps until `start_result` is set, and then stops
         // them.
@@ -323,8 +348,8 @@ impl Trial {
 
     /// Creates the state machine and the host of a service runner that has loaded `service` and
     /// holds a lease in term 0.
-    fn begin(&self, service: Service) -> io::Result<(Machine, Host)> {
-        let mut host = Host::open(None, self.probes.clone())?;
+    fn begin(&self, service: Service, ledgers: &Path) -> io::Result<(Machine, Host)> {
+        let mut host = Host::open(None, ledgers, self.probes.clone())?;
         let mut machine = Machine::new(FoundRecord::Missing, step_environment(&self.socket));
 
         let now = clock::now();

@@ -37,6 +37,7 @@ mod merge;
 pub mod destination;
 pub mod service_edit;
 pub mod main_service;
+pub mod container_line;
 pub mod delegation;
 pub mod spans;
 pub mod masks;

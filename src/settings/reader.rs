@@ -228,6 +228,11 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// Returns whether this value lies below the top-level `key`.
+    pub(super) fn is_within(&self, key: &str) -> bool {
+        matches!(self.path.first(), Some(Step::Key(name)) if name == key)
+    }
+
     /// Creates the error for a value of the wrong type. `what` names the expected type.
     pub fn expected(&self, what: &str) -> ConfigError {
         self.problem(format!("{} must be {what}, but is {}", self.name(), self.tree.kind()))

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_protocol::runner::definition::START_TIMEOUT;
 use ring::digest::{SHA256, digest};
 
-use super::delegation::Delegation;
+use super::delegation::{Delegation, lasting_work};
 use super::error::{ConfigError, Location};
 use super::keys::{
     COMMAND, File, Key, Mapping, SWITCH, Shape, Type, choice, duration, hours, is_same, keys,
@@ -587,7 +587,7 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         }
         (None, Some(command)) => {
             let (setup, stop_request) = service_program::read(&table)?;
-            if let Some(it) = Delegation::of(&command, setup.dir.as_deref().unwrap_or("/")) {
+            if let Some(it) = Delegation::of_step(&command) {
                 return Err(table.problem_with("command", it.problem()).hint(it.advice_for_step()));
             }
             let allowed = ["user", "recycles"]
@@ -601,6 +601,16 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
         }
         (None, None) if start.is_some() || stop.is_some() => {
             service_program::refuse_keys(&table)?;
+            if stop.is_none()
+                && field.is_within("run")
+                && let Some(work) = start.as_deref().and_then(lasting_work)
+            {
+                let message = format!("what `{work}` starts would stay on a former master");
+                return Err(table.problem_with("start", message).hint(
+                    "add a `stop`, or use a `command` or `unit` step; if nothing has to be \
+                     stopped, write `stop: [/bin/true]`",
+                ));
+            }
             if recycles {
                 let message = "only a step with `command` or `unit` can have `recycles`";
                 return Err(table.problem_with("recycles", message).hint("remove it"));

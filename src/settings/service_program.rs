@@ -41,7 +41,7 @@ keys! {
 
 pub(super) fn read(step: &Table<'_>) -> Result<(ProgramSetup, StopRequest), ConfigError> {
     let ProgramKeys { dir, env, env_file, log, signal, signal_to } = ProgramKeys::read(step)?;
-    let setup = ProgramSetup { dir, env, env_file, log, is_from_command_line: false };
+    let setup = ProgramSetup { dir, env, env_file, log, ..ProgramSetup::default() };
     Ok((setup, StopRequest { signal, to: signal_to }))
 }
 

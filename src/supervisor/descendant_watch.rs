@@ -49,10 +49,10 @@ impl DescendantWatch {
     }
 
     /// Looks at the descendants of this process, unless it has just done so. The look is abandoned
-    /// at `deadline`.
-    pub(crate) fn look(&mut self, now: Moment, deadline: Moment) {
+    /// at `deadline`. Returns whether a look was due.
+    pub(crate) fn look(&mut self, now: Moment, deadline: Moment) -> bool {
         if !now.may_have_reached(self.next_look) {
-            return;
+            return false;
         }
 
         if let Some(descendants) = descendants(deadline) {
@@ -64,6 +64,7 @@ impl DescendantWatch {
 
         let took = crate::now().held_since(now);
         self.next_look = now.after(LOOK_EVERY.max(took * PAUSE_FACTOR));
+        true
     }
 
     /// Returns a process that the supervisor has been unable to kill for too long. The kernel kills

@@ -18,8 +18,10 @@ use quorate_system::procfs;
 use quorate_wire::environment;
 use quorate_wire::run_session::{GrantReport, SpanReport};
 use rustix::process::{Pid, Signal, kill_process};
+use serde::{Deserialize, Serialize};
 
 use crate::channel::{Channel, ChannelMessage};
+use crate::delegation_watch::EscapedWork;
 use crate::process_tree::{Left, ProcessTree};
 use crate::run_messages::{RunCommand, RunReport};
 use crate::run_supervisor;
@@ -51,8 +53,18 @@ pub struct RunSpec {
     /// Whether CMD requires a control group of its own. If so, CMD is not started when none can be
     /// created.
     pub needs_cgroup: bool,
-    /// Whether CMD fails if it keeps a process that the supervisor may not kill.
-    pub must_be_killable: bool,
+    pub kind: ProgramKind,
+}
+
+/// What a supervisor does about work that it cannot kill as a descendant.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ProgramKind {
+    /// A job may have such work.
+    Job,
+    /// A program fails if it keeps such work (R310, R311).
+    Program,
+    /// A [proxy](crate::proxy) reports its containers, and the supervisor kills them.
+    Proxy,
 }
 
 /// A pipe that replaces the standard error which CMD would otherwise inherit.
@@ -73,6 +85,10 @@ pub fn check_cgroup() -> io::Result<()> {
 pub enum SupervisorEvent {
     /// The process that becomes CMD's main process has this id and start time.
     Spawned((i32, u64)),
+    /// CMD is a proxy, and has started containers with these first processes.
+    Containers(Vec<(i32, u64)>),
+    /// CMD has handed its work to a daemon, and the supervisor terminates it.
+    Escaped(EscapedWork),
     /// The main process of CMD has exited.
     Ended {
         /// The exit code, or 128 plus the number of `signal`.
@@ -181,7 +197,7 @@ impl ReadySupervisor {
             planned_exit_after: spec.planned_exit_after,
             group: spec.group,
             needs_cgroup: spec.needs_cgroup,
-            must_be_killable: spec.must_be_killable,
+            kind: spec.kind,
         };
 
         let Self { channel, pid, cgroup, .. } = self;
@@ -269,6 +285,12 @@ impl RunSupervisorHandle {
             }
             ChannelMessage::Received(RunReport::Spawned { id }) => {
                 Some(SupervisorEvent::Spawned(id))
+            }
+            ChannelMessage::Received(RunReport::Containers { ids }) => {
+                Some(SupervisorEvent::Containers(ids))
+            }
+            ChannelMessage::Received(RunReport::Escaped(work)) => {
+                Some(SupervisorEvent::Escaped(work))
             }
             ChannelMessage::Received(RunReport::Ending) => Some(SupervisorEvent::Ending),
             ChannelMessage::Received(RunReport::TooLate) => Some(SupervisorEvent::TooLate),

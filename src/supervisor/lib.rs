@@ -29,7 +29,7 @@
 //! supervisor runs one hook after another instead of a single CMD.
 //!
 //! A supervisor cannot kill processes that another service starts on CMD's behalf, such as a
-//! container, a systemd unit or a cron job.
+//! systemd unit or a cron job. It kills containers only if CMD is their [`proxy`].
 
 mod base;
 pub mod signals;
@@ -41,6 +41,8 @@ pub mod resume_timer;
 mod run_messages;
 pub mod run_supervisor;
 mod descendant_watch;
+pub mod delegation_watch;
+pub mod proxy;
 pub mod exec;
 pub mod oom;
 pub mod oneshot;

@@ -6,6 +6,9 @@ use quorate_protocol::runner::program::StopRequest;
 use quorate_wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
 
+use crate::delegation_watch::EscapedWork;
+use crate::handle::ProgramKind;
+
 /// A command for the supervisor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -35,8 +38,7 @@ pub(crate) enum RunCommand {
         /// Whether CMD requires a control group of its own. If so, CMD is not started when none can
         /// be created.
         needs_cgroup: bool,
-        /// Whether CMD fails if it keeps a process that the supervisor may not kill.
-        must_be_killable: bool,
+        kind: ProgramKind,
     },
     /// Replaces both deadlines.
     Extend {
@@ -74,6 +76,13 @@ pub(crate) enum RunReport {
         /// The process id and the start time, which together identify the process.
         id: (i32, u64),
     },
+    /// CMD is a proxy, and its containers have started.
+    Containers {
+        /// The id and the start time of each visible first process.
+        ids: Vec<(i32, u64)>,
+    },
+    /// CMD has handed its work to a daemon, and is terminated.
+    Escaped(EscapedWork),
     /// The main process of CMD has ended.
     Ended {
         /// The exit code, or 128 plus the signal number if a signal terminated the process.

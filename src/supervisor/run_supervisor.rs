@@ -19,10 +19,13 @@ use rustix::process::{Pid, Signal, WaitStatus, kill_process, kill_process_group}
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
+use crate::delegation_watch::DelegationWatch;
 use crate::descendant_watch::{DescendantWatch, can_escape};
 use crate::exec::{self, ExecEnvironment, Launched, LauncherConnection};
+use crate::handle::ProgramKind;
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
+use crate::proxy::ProxyLink;
 use crate::run_messages::{RunCommand, RunReport};
 use crate::signals::{self, SignalFlags};
 use crate::stop_schedule::{StopAction, StopSchedule};
@@ -60,8 +63,10 @@ struct RunSupervisor<'a> {
     start: LauncherConnection,
     /// Kills CMD's process groups when it is dropped, or if this process dies.
     watch: DescendantWatch,
-    /// Whether CMD fails if it keeps a process that this process may not kill.
-    must_be_killable: bool,
+    delegation_watch: DelegationWatch,
+    kind: ProgramKind,
+    /// The link to CMD, if it is a proxy.
+    proxy: Option<ProxyLink>,
     /// Whether the client has closed the channel.
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
@@ -105,7 +110,7 @@ impl<'a> RunSupervisor<'a> {
             planned_exit_after,
             group,
             needs_cgroup,
-            must_be_killable,
+            kind,
         } = command
         else {
             return Err(io::Error::other("the second command must be `begin`"));
@@ -137,6 +142,10 @@ impl<'a> RunSupervisor<'a> {
         // A shell starts a background command with `SIGINT` and `SIGQUIT` ignored.
         signals::stop_ignoring(signal_of(stop_request.signal).as_raw())?;
 
+        let (proxy, stdin) = match kind {
+            ProgramKind::Proxy => ProxyLink::open().map(|(link, theirs)| (Some(link), theirs))?,
+            ProgramKind::Job | ProgramKind::Program => (None, stdin),
+        };
         let exec_environment =
             ExecEnvironment { environment: &environment, score: base.score.as_deref() };
         let planned_exit_from = crate::now().after(planned_exit_after);
@@ -170,7 +179,9 @@ impl<'a> RunSupervisor<'a> {
             main,
             start,
             watch: DescendantWatch::new(main, kill_switch, crate::now()),
-            must_be_killable,
+            delegation_watch: DelegationWatch::default(),
+            kind,
+            proxy,
             client_is_gone: false,
             main_has_ended: false,
             planned_exit_from,
@@ -192,7 +203,8 @@ impl<'a> RunSupervisor<'a> {
             self.report_ending();
             match action {
                 StopAction::Idle => {
-                    if self.fails_by_unkillable_process(now) {
+                    if let Some(failure) = self.find_lasting_work(now) {
+                        self.channel.send(&failure);
                         self.schedule.end(now);
                         continue;
                     }
@@ -226,25 +238,34 @@ impl<'a> RunSupervisor<'a> {
     /// Executes the waiting commands, and then returns the action that is due at `now`.
     fn next_action(&mut self, now: Moment) -> StopAction {
         self.read_commands();
+        self.read_proxy();
         self.schedule.next_action(now)
     }
 
-    /// Looks at CMD's processes, and reports a failure if CMD keeps one that cannot be killed. This
-    /// needs no timer, because each renewal of the lease wakes the supervisor.
-    fn fails_by_unkillable_process(&mut self, now: Moment) -> bool {
-        self.watch.look(now, self.schedule.wake());
-        if !self.must_be_killable || !self.schedule.is_running() {
-            return false;
+    fn read_proxy(&mut self) {
+        while let Some(report) = self.proxy.as_mut().and_then(ProxyLink::next_report) {
+            self.channel.send(&report);
         }
-        let Some(pid) = self.watch.lasting_unkillable(now, self.group()) else { return false };
+    }
 
+    /// Looks at CMD's processes, and returns a failure if CMD keeps work that cannot be killed. This
+    /// needs no timer, because each renewal of the lease wakes the supervisor.
+    fn find_lasting_work(&mut self, now: Moment) -> Option<RunReport> {
+        let has_looked = self.watch.look(now, self.schedule.wake());
+        if self.kind != ProgramKind::Program || !self.schedule.is_running() {
+            return None;
+        }
+        if has_looked && let Some(work) = self.delegation_watch.look(self.main.as_raw_pid(), now) {
+            return Some(RunReport::Escaped(work));
+        }
+
+        let pid = self.watch.lasting_unkillable(now, self.group())?;
         let words = format!(
             "quorate may not kill its {}, which belongs to another user: remove sudo or the like, \
              or run quorate as root",
             kill::public_name(pid)
         );
-        self.channel.send(&RunReport::Failed { words });
-        true
+        Some(RunReport::Failed { words })
     }
 
     /// Sends the request to stop. If the main process has exited by itself, it cannot pass the
@@ -252,6 +273,12 @@ impl<'a> RunSupervisor<'a> {
     ///
     /// The search for the processes is abandoned when the time to kill them has come.
     fn ask_to_stop(&mut self) {
+        if let Some(proxy) = &self.proxy {
+            proxy.ask_to_stop(self.stop_request.signal);
+            self.signal_main(Signal::CONT);
+            return;
+        }
+
         let signal = signal_of(self.stop_request.signal);
         // A stopped process must be resumed, or it could not handle the signal.
         let signals = if self.stop_request.to == SignalTarget::First && !self.main_has_ended {
@@ -269,7 +296,7 @@ impl<'a> RunSupervisor<'a> {
                 self.signal_main_group(*signal);
             }
         }
-        if self.must_be_killable {
+        if self.kind == ProgramKind::Program {
             self.ask_sudo_to_kill(&found);
         }
     }
@@ -300,6 +327,9 @@ impl<'a> RunSupervisor<'a> {
     /// Makes one attempt to kill all processes. CMD's known process groups go first, because the
     /// search for the others is slow on a busy machine.
     fn kill(&mut self) {
+        if let Some(proxy) = &self.proxy {
+            proxy.kill();
+        }
         self.watch.kill_groups();
         self.base.kill();
     }
@@ -339,6 +369,13 @@ impl<'a> RunSupervisor<'a> {
         let now = crate::now();
         if let Some(exit) = main_exit {
             self.main_has_ended = true;
+            if self.proxy.is_some() {
+                // The proxy's reason for its exit must arrive first. What it leaves behind are
+                // helpers of the engine, which get no time.
+                self.read_proxy();
+                self.schedule.kill();
+                self.kill();
+            }
             let is_planned = exit.code == 0 && now.may_have_reached(self.planned_exit_from);
             let report_by = if is_planned { now.after(HELPERS_EXIT_WITHIN) } else { now };
             self.unreported_exit = Some((exit, report_by));
@@ -392,7 +429,8 @@ impl<'a> RunSupervisor<'a> {
     fn wait(&self, now: Moment, pause: Option<Duration>) {
         // A closed connection is always ready, so polling it would cause a busy loop.
         let client = (!self.client_is_gone).then(|| self.channel.as_fd());
-        let sources = [client, self.start.fd_to_poll()].into_iter().flatten();
+        let proxy = self.proxy.as_ref().and_then(ProxyLink::fd_to_poll);
+        let sources = [client, proxy, self.start.fd_to_poll()].into_iter().flatten();
         let sources = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         let deadline = self.schedule.wake();
         let wake = self.unreported_exit.map_or(deadline, |(_, by)| by.earliest(deadline));

@@ -9,6 +9,7 @@ pub mod account;
 pub mod cgroup;
 pub mod clock;
 pub mod connect;
+pub mod containers;
 pub mod epoll;
 pub mod environment_scan;
 pub mod failure;

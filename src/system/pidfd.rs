@@ -4,7 +4,7 @@
 use std::fmt;
 use std::fs;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
@@ -90,6 +90,13 @@ impl PidFd {
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
         // If poll fails, the process counts as alive.
         poll(&mut fds, Some(&at_once)).is_ok_and(|ready| ready > 0)
+    }
+}
+
+/// The descriptor becomes readable when the process has exited (pidfd_open(2)).
+impl AsFd for PidFd {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.fd.as_fd()
     }
 }
 

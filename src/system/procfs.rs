@@ -135,12 +135,11 @@ impl Snapshot {
     /// a busy machine with many processes.
     pub fn take_unless(mut is_too_late: impl FnMut() -> bool) -> io::Result<Self> {
         let mut snapshot = Self::default();
-        for entry in fs::read_dir("/proc")? {
+        for pid in pids()? {
+            let pid = pid?;
             if is_too_late() {
                 return Err(io::ErrorKind::TimedOut.into());
             }
-            let name = entry?.file_name();
-            let Some(pid) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
             match Process::read(pid) {
                 Ok(found) => snapshot.processes.extend(found),
                 Err(_) => snapshot.unreadable.push(pid),
@@ -341,10 +340,21 @@ pub fn is_killed(pid: i32) -> bool {
     })
 }
 
+/// Lists the ids of all processes.
+pub fn pids() -> io::Result<impl Iterator<Item = io::Result<i32>>> {
+    let pid_of = |entry: fs::DirEntry| entry.file_name().to_str()?.parse().ok();
+    Ok(fs::read_dir("/proc")?.filter_map(move |entry| entry.map(pid_of).transpose()))
+}
+
+/// Returns the words of the command line of a process, or none if it has exited.
+pub fn arguments_of(pid: i32) -> Vec<String> {
+    let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    String::from_utf8_lossy(&cmdline).split_terminator('\0').map(str::to_owned).collect()
+}
+
 /// Returns the command line of a process for display, truncated and without control characters.
 pub fn command_of(pid: i32) -> String {
-    let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let text = String::from_utf8_lossy(&cmdline).replace('\0', " ");
+    let text = arguments_of(pid).join(" ");
     text.trim().chars().filter(|letter| !letter.is_control()).take(COMMAND_MAX).collect()
 }
 

@@ -186,6 +186,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let command = match self {
             Self::Unit { name, .. } => return write!(f, "unit {name}"),
+            Self::Script(script) if script.stops_containers => return f.write_str("a container"),
             Self::Command { command, .. } => Some(command),
             Self::Script(script) => script.start.as_ref().or(script.stop.as_ref()),
         };

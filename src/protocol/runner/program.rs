@@ -4,8 +4,8 @@ use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The working directory, variables and log of a `command` step. Each field but the last is the key
-/// of the same name in the service file.
+/// The working directory, variables and log of a `command` step. Each field but the last two is the
+/// key of the same name in the service file.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ProgramSetup {
     pub dir: Option<String>,
@@ -16,6 +16,9 @@ pub struct ProgramSetup {
     /// variables and umask, and may belong to any account.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_from_command_line: bool,
+    /// The name under which the runner knows the containers of the program, if it starts any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub containers: Option<String>,
 }
 
 /// How a program is asked to stop. This has no effect on the SIGKILL at its deadline.
@@ -55,6 +58,11 @@ impl StopSignal {
         let name = name.to_ascii_uppercase();
         let name = name.strip_prefix("SIG").unwrap_or(&name);
         Self::NAMED.iter().find(|(known, _)| *known == name).map(|(_, signal)| *signal)
+    }
+
+    pub fn name(self) -> &'static str {
+        let named = Self::NAMED.iter().find(|(_, signal)| *signal == self);
+        named.expect("every signal is listed").0
     }
 
     /// Lists the names, for an error message.

@@ -44,10 +44,9 @@ fn read_limited(path: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Opens or creates the `log` at `path`. Returns it twice, for standard output and standard error.
-pub(super) fn open_log(path: &str) -> Result<[OwnedFd; 2], String> {
-    let opened = open_to_append(Path::new(path), OFlags::CREATE);
-    opened.and_then(|log| Ok([log.try_clone()?, log])).map_err(|it| unusable("log", path, &it))
+/// Opens or creates the `log` at `path`.
+pub(super) fn open_log(path: &str) -> Result<OwnedFd, String> {
+    open_to_append(Path::new(path), OFlags::CREATE).map_err(|error| unusable("log", path, &error))
 }
 
 /// Checks that `open_log` would succeed, without creating the file.

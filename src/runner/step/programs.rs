@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::runner::definition::{Role, Step};
+use quorate_protocol::runner::record::Environment;
 use quorate_settings::duration;
 use quorate_supervisor::exec;
-use quorate_supervisor::handle::RunSpec;
+use quorate_supervisor::handle::{ProgramKind, RunSpec};
 use quorate_supervisor::hooks::messages::HookSpec;
 use quorate_wire::environment;
 use quorate_wire::json::milliseconds;
 
 use super::{StepHost, StepRun, Task};
-use crate::{helper, program};
+use crate::{container, helper, program};
 
 /// The maximum time that a unit gets to stop before it is killed, in the cleanup after a failover.
 /// The limit is short, because the next master may already be running the same unit.
@@ -63,7 +64,7 @@ impl StepRun {
         Some(HookSpec {
             id: task as u64,
             cmd,
-            environment: self.environment(task),
+            environment: self.environment_on(task, host),
             stdin: String::new(),
             timeout_ms: milliseconds(if has_kill_deadline { duration::LONGEST } else { timeout }),
             // A failed check must not make the supervisor kill the processes that `start` has left
@@ -73,14 +74,10 @@ impl StepRun {
     }
 
     /// Returns how the program of a `command` step is run, or `None` for other kinds of step.
-    pub(super) fn run_spec(&self) -> Option<RunSpec> {
+    pub(super) fn run_spec(&self, host: &StepHost) -> Option<RunSpec> {
         let Step::Command { setup, stop_request, .. } = &self.applied.step else { return None };
-        let mut environment = self.environment(Task::Start);
-        if setup.is_from_command_line {
-            // The daemon's own values apply instead of these defaults.
-            let defaults = environment::plain();
-            environment.retain(|(name, _)| defaults.iter().all(|(default, _)| name != default));
-        }
+        let environment = self.environment_on(Task::Start, host);
+        let mut environment = without_overridden_defaults(&self.applied.step, environment);
         environment.push(program::setup_variable(setup));
 
         Some(RunSpec {
@@ -93,8 +90,22 @@ impl StepRun {
             // call `setsid`, which would fail if it were the leader of its own group.
             group: exec::foreground(),
             needs_cgroup: false,
-            must_be_killable: true,
+            kind: if setup.containers.is_some() {
+                ProgramKind::Proxy
+            } else {
+                ProgramKind::Program
+            },
         })
+    }
+
+    /// Like `environment`, with what quorate's own programs for containers need.
+    fn environment_on(&self, task: Task, host: &StepHost) -> Vec<(String, String)> {
+        let step = &self.applied.step;
+        let mut environment = self.environment(task);
+        if step.stops_containers() || container::name_of(step).is_some() {
+            environment.push((container::LEDGERS.to_owned(), host.ledgers.display().to_string()));
+        }
+        environment
     }
 
     /// Returns the environment variables of the program for `task`.
@@ -120,11 +131,24 @@ impl StepRun {
 /// of step.
 pub(super) fn command_line(step: &Step) -> Option<Vec<OsString>> {
     let Step::Command { command, user, .. } = step else { return None };
-    Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
+    let words = match container::name_of(step) {
+        Some(_) => container::proxy_command(user.as_deref(), command),
+        None => helper::as_user(user.as_deref(), command),
+    };
+    Some(words.into_iter().map(OsString::from).collect())
+}
+
+/// Removes the defaults from `variables` if the daemon's own values apply to `step` instead.
+pub(crate) fn without_overridden_defaults(step: &Step, mut variables: Environment) -> Environment {
+    if matches!(step, Step::Command { setup, .. } if setup.is_from_command_line) {
+        let defaults = environment::plain();
+        variables.retain(|(name, _)| defaults.iter().all(|(default, _)| name != default));
+    }
+    variables
 }
 
 /// Returns the daemon's variables if `step` is the program of `quorate serve -- CMD`.
-pub(super) fn inherited_variables(
+pub(crate) fn inherited_variables(
     step: &Step,
     host: &StepHost,
 ) -> Option<Arc<[(OsString, OsString)]>> {

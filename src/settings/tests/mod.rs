@@ -5,6 +5,7 @@
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
 
 mod cluster;
+mod container_line;
 mod delegation;
 mod env_file;
 mod hooks;

@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from .inits import INITS
@@ -34,11 +34,13 @@ def debian():
     return bootstrap(DEBIAN, "bookworm", options)
 
 
-def debian_with_docker() -> Path:
-    """A minimal Debian 13, because Debian 12 has no `docker compose`. It is made once."""
-    packages = "systemd,iproute2,busybox-static,containernetworking-plugins,openssl"
-    packages += ",docker.io,docker-cli,docker-buildx,docker-compose"
-    return bootstrap(ROOT / "target/debian-docker", "trixie", [f"--include={packages}"])
+def debian_with_docker(suite: str = "trixie") -> Path:
+    """A minimal Debian with Docker and Podman. It is made once. Debian 12 has only `docker-compose`."""
+    packages = "systemd,openrc,iproute2,busybox-static,containernetworking-plugins,openssl"
+    packages += ",docker.io,docker-compose,podman,podman-compose,crun,netavark,aardvark-dns,nftables"
+    if suite != "bookworm":
+        packages += ",docker-cli,docker-buildx"
+    return bootstrap(ROOT / f"target/engines-{suite}", suite, [f"--include={packages}"])
 
 
 def bootstrap(folder: Path, suite: str, options: list[str]) -> Path:
@@ -122,7 +124,7 @@ class Host(Installation):
 
 @contextlib.contextmanager
 def hosts_with_disks(
-    program: Path, variables: dict[str, str], logs: str, init: str = "systemd"
+    program: Path, variables: dict[str, str], logs: str, init: str = "systemd", shared: Sequence[str] = ()
 ) -> Iterator[tuple[list[Host], Machine]]:
     """Three hosts that can be switched off and on, and a machine for clients, at 192.0.2.1 and so on.
     After a failure, each host prints its status and runs the command `logs`."""
@@ -133,7 +135,8 @@ def hosts_with_disks(
         found = []
         for name, machine in zip(NAMES, machines):
             disk = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
-            found.append(Host(name, machine, init, {"QUORATE_LAB_DISK": disk, **variables}, [ROOT, program.parent]))
+            folders = [ROOT, program.parent, *shared]
+            found.append(Host(name, machine, init, {"QUORATE_LAB_DISK": disk, **variables}, folders))
             stack.callback(found[-1].power_off)
         try:
             yield found, outside
@@ -190,10 +193,10 @@ def write(host: Host, path: str, text: str, mode: int = 0o644) -> None:
     file.chmod(mode)
 
 
-def install_docker(host: Host, options: str = "") -> None:
+def install_docker(host: Host, options: str = "", suite: str = "trixie") -> None:
     """Installs the units of Docker on a host of `debian_with_docker`, which has no D-Bus and loads no modules."""
     for name in "docker.service", "docker.socket", "containerd.service":
-        unit = (debian_with_docker() / "usr/lib/systemd/system" / name).read_text()
+        unit = (debian_with_docker(suite) / "usr/lib/systemd/system" / name).read_text()
         write(host, f"/etc/systemd/system/{name}", re.sub(".*modprobe.*", "", unit))
     write(host, "/etc/default/docker", f'DOCKER_OPTS="--exec-opt native.cgroupdriver=cgroupfs {options}"\n')
     write(host, "/etc/resolv.conf", "")

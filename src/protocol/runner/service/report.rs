@@ -205,7 +205,8 @@ impl ServiceRun {
     }
 }
 
-/// Whether the master's steps include a script that has a `stop` command.
+/// Whether the master's steps include a script that has a `stop` command of the user.
 fn has_stop_script(definition: &Definition) -> bool {
-    definition.run.iter().any(|step| matches!(step, Step::Script(_)) && step.has_stop())
+    let mut scripts = definition.run.iter().filter(|step| matches!(step, Step::Script(_)));
+    scripts.any(|step| step.has_stop() && !step.stops_containers())
 }

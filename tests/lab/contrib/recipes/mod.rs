@@ -4,8 +4,8 @@
 //! Each test has its own networks, init systems and fake clouds. Those of the host are not touched.
 
 mod vip;
-mod compose;
 mod dns;
+mod engines;
 mod file_state;
 mod floating_ip;
 mod hetzner;

@@ -1,0 +1,1 @@
+"""Containers as programs, with real Docker and Podman."""
