@@ -11,12 +11,16 @@
 //! | OpenRC | services that only an umbrella needs | the control group, and `RC_SVCNAME` in the environment |
 //! | runit | none | the session of `runsv`, and that of a `runsv` that was killed |
 //!
+//! Under OpenRC and runit, the module `descendants` also tracks the processes that escape these
+//! searches.
+//!
 //! An *umbrella* is a unit that does nothing but start other units. A *trigger* is a systemd unit
 //! that activates another unit, such as a socket or a timer.
 
 mod systemd;
 mod openrc;
 mod runit;
+mod descendants;
 pub(super) mod watch;
 
 use std::os::unix::fs::MetadataExt;
@@ -31,7 +35,7 @@ use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::init::Init;
-use quorate_system::procfs::Process;
+use quorate_system::procfs::{Process, Snapshot};
 use quorate_wire::environment;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -200,7 +204,7 @@ impl Unit<'_> {
     }
 
     /// Returns whether the unit, its parts and all their processes are gone, and nothing is about
-    /// to restart them. This only reads the state. An error means that the state is unknown.
+    /// to restart them. This does not affect the unit. An error means that the state is unknown.
     pub fn is_stopped(&self) -> Result<bool, String> {
         match self.init {
             Init::Systemd => systemd::is_stopped(self.name),
@@ -450,6 +454,10 @@ fn start_of(pid: i32) -> Result<Option<u64>, String> {
     let found =
         Process::read(pid).map_err(|error| format!("cannot read process {pid}: {error}"))?;
     Ok(found.filter(|it| !it.is_dead()).map(|it| it.started))
+}
+
+fn snapshot() -> Result<Snapshot, String> {
+    Snapshot::take().map_err(|error| format!("cannot list the processes: {error}"))
 }
 
 /// Returns the processes in a control group and its descendants. The list is empty if the group

@@ -22,6 +22,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use rustix::process::Signal;
 
+use super::descendants::{Attribution, Descendants};
 use super::{
     MemberState, OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate,
     failure_text, has_no_parts, missing, outlives, processes_in, signal_all, stamp, start_of,
@@ -248,11 +249,27 @@ pub(super) struct OpenRcStop<'a> {
     scripts: BTreeMap<String, Child>,
     /// The services whose leftover processes have already been sent SIGTERM.
     terminated: BTreeSet<String>,
+    /// The tracked descendants of each service.
+    descendants: BTreeMap<String, Descendants>,
 }
 
 impl<'a> OpenRcStop<'a> {
     pub(super) fn new(name: &'a str) -> Self {
-        Self { name, scripts: BTreeMap::new(), terminated: BTreeSet::new() }
+        Self {
+            name,
+            scripts: BTreeMap::new(),
+            terminated: BTreeSet::new(),
+            descendants: BTreeMap::new(),
+        }
+    }
+
+    /// Updates the record of the service's descendants, so that `processes` also finds a session
+    /// whose recorded members have all exited since the last attempt.
+    fn track(&mut self, name: &str) {
+        let descendants =
+            self.descendants.entry(name.to_owned()).or_insert_with(|| Descendants::of(name));
+        // `processes` reports a failure that lasts.
+        marked(name).and_then(|roots| with_descendants(name, roots, descendants)).ok();
     }
 
     /// Returns whether the stop script or a restart of the service is still running.
@@ -292,6 +309,7 @@ impl UnitStop for OpenRcStop<'_> {
     /// Stops one service at a time. Each service is stopped before its dependencies.
     fn ask(&mut self) -> Result<(), String> {
         for name in family(self.name)? {
+            self.track(&name);
             if !self.is_busy(&name)? {
                 if state(&name)? == UnitState::Stopped {
                     continue;
@@ -305,7 +323,12 @@ impl UnitStop for OpenRcStop<'_> {
 
     fn kill(&mut self) -> Result<(), String> {
         // Kill every service even if an earlier one fails, and return the first error.
-        family(self.name)?.iter().map(|name| kill(name)).fold(Ok(()), Result::and)
+        let mut outcome = Ok(());
+        for name in family(self.name)? {
+            self.track(&name);
+            outcome = outcome.and(kill(&name));
+        }
+        outcome
     }
 }
 
@@ -451,7 +474,14 @@ pub(super) fn traces(name: &str) -> Option<String> {
     // workers come and go all the time.
     let processes = if is_in("started") {
         let program_start = supervised_child(name).map(start_of).transpose().ok()?;
-        format!("{:?} {program_start:?}", daemons(name)?)
+        let daemons = daemons(name)?;
+
+        // Record the descendants while the daemons are alive. A pid file alone is no proof that a
+        // process belongs to the service, because it may be outdated, or belong to another user.
+        let pids = daemons.iter().flatten().map(|(pid, _)| *pid);
+        let roots = pids.filter(|pid| service_of(*pid).as_deref() == Some(name)).collect();
+        with_descendants(name, roots, &mut Descendants::of(name)).ok()?;
+        format!("{daemons:?} {program_start:?}")
     } else {
         format!("{:?}", processes(name).ok()?)
     };
@@ -556,15 +586,57 @@ fn zap(name: &str) -> Result<(), String> {
     capture(&["rc-service", name, "zap"]).map(drop)
 }
 
-/// Returns the processes of the service. These are the members of its control group, and the
-/// processes in this PID namespace whose environment variable `RC_SVCNAME` names the service.
+/// Returns the processes of the service. These are the members of its control group, the processes
+/// whose environment variable `RC_SVCNAME` names the service, and the tracked descendants of both.
 ///
 /// The variable alone is not enough. A server that sets its process title, as nginx does,
 /// overwrites its environment.
 fn processes(name: &str) -> Result<Vec<i32>, String> {
-    let mark = format!("RC_SVCNAME={name}").into_bytes();
-    let mut found = processes_that(|pid| environment_of(pid).is_some_and(|it| it.contains(&mark)))?;
+    with_descendants(name, marked(name)?, &mut Descendants::of(name))
+}
 
+/// Returns the processes in this PID namespace whose `RC_SVCNAME` names the service.
+fn marked(name: &str) -> Result<Vec<i32>, String> {
+    processes_that(|pid| service_of(pid).as_deref() == Some(name))
+}
+
+/// Returns the value of `RC_SVCNAME` in the environment of `pid`.
+fn service_of(pid: i32) -> Option<String> {
+    let environment = environment_of(pid)?;
+    let value = environment.iter().find_map(|entry| entry.strip_prefix(b"RC_SVCNAME="))?;
+    Some(String::from_utf8_lossy(value).into_owned())
+}
+
+/// Returns `roots`, the members of the service's control group, and its tracked descendants. Records
+/// the descendants that are outside the group and have lost `RC_SVCNAME`, as under `su -`.
+fn with_descendants(
+    name: &str,
+    mut roots: Vec<i32>,
+    descendants: &mut Descendants,
+) -> Result<Vec<i32>, String> {
+    let members = group_members(name)?;
+    roots.extend(&members);
+
+    let tracked = descendants.update(&roots, |process| {
+        if members.contains(&process.pid) {
+            return Attribution::Traceable;
+        }
+        match service_of(process.pid) {
+            Some(service) if service == name => Attribution::Traceable,
+            // A service starts its dependencies, and openrc-run gives each its own name (`main` in
+            // openrc-run.c).
+            Some(_) => Attribution::Foreign,
+            None => Attribution::Untraceable,
+        }
+    })?;
+
+    // A process that is listed twice would get each signal twice.
+    Ok(BTreeSet::from_iter(roots.into_iter().chain(tracked)).into_iter().collect())
+}
+
+/// Returns the members of the service's control group, if it has one.
+fn group_members(name: &str) -> Result<Vec<i32>, String> {
+    let mut found = Vec::new();
     for prefix in GROUP_PREFIXES {
         let group = Path::new("/sys/fs/cgroup").join(format!("{prefix}{name}"));
         // Accept the directory only if its parent is a control group too, that is, has a file

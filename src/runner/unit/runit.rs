@@ -3,7 +3,8 @@
 //! runit tracks only the one process that it started. Processes that are left behind, such as the
 //! workers of a killed nginx, are found by their session: `runsvdir -P` gives each `runsv` a
 //! session of its own (runsvdir(8)). If `runsv` itself is killed, the whole service is left behind.
-//! The module `old_session` finds this *old copy*.
+//! The module `old_session` finds this *old copy*. A process in another session, as under `su -c`,
+//! is *detached*, and the module `descendants` tracks it.
 
 mod old_session;
 
@@ -19,9 +20,10 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
 
 use self::old_session::Session;
+use super::descendants::{Attribution, Descendants};
 use super::{
     KILLED_WITHIN, MemberState, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text,
-    missing, repeat, signal_all, start_of, starts_at_boot, stdout, succeeds,
+    missing, repeat, signal_all, snapshot, start_of, starts_at_boot, stdout, succeeds,
 };
 
 /// If a service's process is at least this many seconds old when `sv start` gives up, it has stayed
@@ -34,7 +36,17 @@ const OUTLASTED_S: u64 = 6;
 /// merely slow to start, so the command is repeated. A longer timeout (`sv -w`) would do too, but a
 /// service that keeps crashing would then be noticed later.
 pub(super) fn start(name: &str) -> Result<bool, String> {
-    repeat(KILLED_WITHIN, || kill_old_copy(name))?;
+    let mut descendants = Descendants::of(name);
+    repeat(KILLED_WITHIN, || {
+        let detached = detached(name, &mut descendants)?;
+        kill_old_copy(name)?;
+        // While the service is down, its detached processes are left over from an earlier run.
+        if detached.is_empty() || is_down(name) != Ok(true) {
+            return Ok(());
+        }
+        signal_all(&detached, Signal::KILL);
+        expect_none_left(name, &detached)
+    })?;
     record_session(name)?;
 
     while !succeeds(&["sv", "start", name])? {
@@ -78,6 +90,9 @@ pub(super) fn state(name: &str) -> Result<MemberState, String> {
         program_start: None,
     };
 
+    // The `service` hook has no other occasion to record the detached processes.
+    detached(name, &mut Descendants::of(name))?;
+
     // A new runsv starts a second copy by itself, unless the service has a `down` file.
     let abandoned = abandoned_session(name)?;
     if let Some(session) = abandoned
@@ -107,7 +122,10 @@ fn pid_in(status_line: &str) -> Option<i32> {
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
-    Ok(is_down(name)? && orphans(name)?.is_empty() && old_copy(name)?.is_empty())
+    Ok(is_down(name)?
+        && orphans(name)?.is_empty()
+        && old_copy(name)?.is_empty()
+        && detached(name, &mut Descendants::of(name))?.is_empty())
 }
 
 /// Returns a fingerprint of everything that determines the results of [`state`] and [`is_stopped`].
@@ -123,9 +141,11 @@ pub(super) fn traces(name: &str) -> Option<String> {
     let status = fs::read(supervise.join("status")).ok()?;
 
     let is_reported_down = status.last() == Some(&0);
-    let orphans = if is_reported_down { orphans(name).ok()? } else { Vec::new() };
+    // The detached processes are recorded in any state, but they come and go in a running service.
+    let detached = detached(name, &mut Descendants::of(name)).ok()?;
+    let left = if is_reported_down { [orphans(name).ok()?, detached].concat() } else { Vec::new() };
     let old_copy = old_copy(name).ok()?;
-    Some(format!("{status:?} {orphans:?} {old_copy:?}"))
+    Some(format!("{status:?} {left:?} {old_copy:?}"))
 }
 
 /// Returns the path of the `run` script that runsv(8) starts.
@@ -164,11 +184,20 @@ pub(super) struct RunitStop<'a> {
     has_asked: bool,
     /// Whether an old copy of the service has been sent SIGTERM.
     has_asked_old_copy: bool,
+    /// Whether the detached processes have been sent SIGTERM.
+    has_asked_detached: bool,
+    descendants: Descendants,
 }
 
 impl<'a> RunitStop<'a> {
     pub(super) fn new(name: &'a str) -> Self {
-        Self { name, has_asked: false, has_asked_old_copy: false }
+        Self {
+            name,
+            has_asked: false,
+            has_asked_old_copy: false,
+            has_asked_detached: false,
+            descendants: Descendants::of(name),
+        }
     }
 
     /// Sends the signals of `sv down` to an old copy, because no runsv passes the request on.
@@ -187,11 +216,27 @@ impl<'a> RunitStop<'a> {
         }
         Err(left_by_runsv(name, *pid))
     }
+
+    /// Sends SIGTERM to the detached processes, which the signal of `sv down` may never have
+    /// reached. Succeeds if there are none.
+    fn ask_detached(&mut self) -> Result<(), String> {
+        let detached = detached(self.name, &mut self.descendants)?;
+        if !self.has_asked_detached && !detached.is_empty() {
+            self.has_asked_detached = true;
+            signal_all(&detached, Signal::TERM);
+            signal_all(&detached, Signal::CONT);
+        }
+        expect_none_left(self.name, &detached)
+    }
 }
 
 impl UnitStop for RunitStop<'_> {
     fn ask(&mut self) -> Result<(), String> {
         let name = self.name;
+        // Record the detached processes while their ancestors are alive. A failure must not prevent
+        // the stop, and `ask_detached` reports it if it lasts.
+        detached(name, &mut self.descendants).ok();
+
         // Send `down` even if the service is not running, because runit may be about to restart it.
         if !self.has_asked {
             self.has_asked = capture(&["sv", "down", name])?.status.success();
@@ -203,17 +248,21 @@ impl UnitStop for RunitStop<'_> {
             return Err(format!("{name} has not stopped"));
         }
 
+        let detached_ended = self.ask_detached();
         let orphans = orphans(name)?;
         signal_all(&orphans, Signal::KILL);
-        if let Some(pid) = orphans.first() {
-            return Err(format!("{name} has left the process {pid}"));
-        }
+        expect_none_left(name, &orphans)?;
 
         old_copy_ended?;
+        detached_ended?;
         forget_session(name)
     }
 
     fn kill(&mut self) -> Result<(), String> {
+        // `ask` reports a failure to find the detached processes.
+        let detached = detached(self.name, &mut self.descendants).unwrap_or_default();
+        signal_all(&detached, Signal::KILL);
+
         let old_copy_ended = kill_old_copy(self.name);
         capture(&["sv", "kill", self.name])?;
         self.ask().and(old_copy_ended)
@@ -243,8 +292,43 @@ fn state_in(status_line: &str) -> UnitState {
 /// because after `sv kill` runsv reports the service as down before the process has exited
 /// (runsv.c).
 fn is_down(name: &str) -> Result<bool, String> {
-    let pid = || fs::read_to_string(directory(name)?.join("supervise/pid")).ok();
-    Ok(state_in(&status(name)?) == UnitState::Stopped && pid().is_none_or(|it| it.is_empty()))
+    let is_reported_down = state_in(&status(name)?) == UnitState::Stopped;
+    Ok(is_reported_down && pid_file(name).is_none_or(|it| it.is_empty()))
+}
+
+/// Returns the content of `supervise/pid`, which is empty while runsv has no process for the
+/// service (`update_status` in runsv.c).
+fn pid_file(name: &str) -> Option<String> {
+    fs::read_to_string(directory(name)?.join("supervise/pid")).ok()
+}
+
+/// Records and returns the service's processes that are outside the session of its runsv, including
+/// those from earlier runs.
+fn detached(name: &str, descendants: &mut Descendants) -> Result<Vec<i32>, String> {
+    let supervised = supervised_process(name);
+    // A damaged record of the session is reported elsewhere, and must not hide these processes.
+    let old_copy = old_copy(name).unwrap_or_default();
+    let roots: Vec<_> = supervised.iter().map(|it| it.pid).chain(old_copy.clone()).collect();
+
+    descendants.update(&roots, |process| {
+        let is_in_session = supervised.is_some_and(|it| process.session == it.parent);
+        if is_in_session || old_copy.contains(&process.pid) {
+            Attribution::Traceable
+        } else {
+            Attribution::Untraceable
+        }
+    })
+}
+
+/// Returns the process that runsv has started for the service. The pid file alone is no proof,
+/// because it may be outdated, or belong to another user.
+fn supervised_process(name: &str) -> Option<Process> {
+    let process = Process::read(pid_file(name)?.trim().parse().ok()?).ok()??;
+    is_runsv(process.parent, &directory(name)?).then_some(process)
+}
+
+fn expect_none_left(name: &str, left: &[i32]) -> Result<(), String> {
+    left.first().map_or(Ok(()), |pid| Err(format!("{name} has left the process {pid}")))
 }
 
 /// Records the session of the service's runsv, so that the service can be found if runsv is killed.
@@ -316,17 +400,20 @@ fn leading_runsv<'a>(name: &str, all: &'a Snapshot) -> Option<&'a Process> {
     runsv(name, all).filter(|it| it.session == it.pid)
 }
 
-/// Finds the runsv process that supervises the service in this PID namespace. Each runsv has the
-/// directory of its service as its working directory.
+/// Finds the runsv process that supervises the service.
 fn runsv<'a>(name: &str, all: &'a Snapshot) -> Option<&'a Process> {
     let directory = directory(name)?;
+    all.processes.iter().find(|process| is_runsv(process.pid, &directory))
+}
+
+/// Returns whether `pid` is a runsv in this PID namespace that supervises the service in
+/// `directory`. Each runsv has the directory of its service as its working directory.
+fn is_runsv(pid: i32, directory: &Path) -> bool {
     let link = |who: &str, name: &str| fs::read_link(format!("/proc/{who}/{name}")).ok();
-    all.processes.iter().find(|process| {
-        let pid = process.pid.to_string();
-        name_of(process.pid) == "runsv"
-            && link(&pid, "cwd").as_ref() == Some(&directory)
-            && link(&pid, "ns/pid") == link("self", "ns/pid")
-    })
+    let who = pid.to_string();
+    name_of(pid) == "runsv"
+        && link(&who, "cwd").as_deref() == Some(directory)
+        && link(&who, "ns/pid") == link("self", "ns/pid")
 }
 
 /// Returns the canonical path of the service's directory. `SVDIR` is searched first, if it is set.
@@ -334,8 +421,4 @@ fn directory(name: &str) -> Option<PathBuf> {
     let chosen = std::env::var("SVDIR").ok();
     let directories = chosen.as_deref().into_iter().chain(RUNIT_DIRECTORIES);
     directories.map(|it| Path::new(it).join(name)).find(|it| it.is_dir())?.canonicalize().ok()
-}
-
-fn snapshot() -> Result<Snapshot, String> {
-    Snapshot::take().map_err(|error| format!("cannot list the processes: {error}"))
 }

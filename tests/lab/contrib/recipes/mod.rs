@@ -24,6 +24,7 @@ mod shutdown;
 mod service_hook;
 mod unit_cost;
 mod unit_crashes;
+mod unit_descendants;
 mod unit_logs;
 mod unit_parts;
 mod unit_restarts;
