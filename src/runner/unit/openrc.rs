@@ -111,8 +111,15 @@ fn lock_file(name: &str) -> String {
 pub(super) fn states(name: &str, planned_exit_after: Duration) -> Result<Vec<MemberState>, String> {
     let mut states = Vec::new();
     for name in family(name)? {
+        let earlier_start_time = start_time(&name);
         let mut state = state(&name)?;
-        let transition = transition(&name);
+        let mut transition = transition(&name);
+
+        // `state` is outdated if a start has finished since the query began.
+        let start_time = start_time(&name);
+        if start_time.is_some() && start_time != earlier_start_time {
+            transition.get_or_insert(UnitTransition::Starting);
+        }
 
         // The service stays "started" during its `respawn_delay`, because `status` looks only at
         // supervise-daemon itself (`supervise_status` in sh/supervise-daemon.sh).
@@ -128,7 +135,7 @@ pub(super) fn states(name: &str, planned_exit_after: Duration) -> Result<Vec<Mem
             transition,
             stopping_for: Duration::ZERO,
             has_crashed: state == UnitState::Crashed && transition.is_none(),
-            start_time: start_time(&name),
+            start_time,
             respawns: 0,
             program_start,
             name,
@@ -150,7 +157,8 @@ fn supervised_child(name: &str) -> Option<i32> {
 /// only left over from an `rc-service` that was killed.
 ///
 /// The second half of a restart has no lock file, because OpenRC deletes that when the service has
-/// stopped (`rc_service_mark` in librc.c).
+/// stopped (`rc_service_mark` in librc.c). Between the halves, the service has no state link either
+/// (`svc_restart` in openrc-run.c), and only the command shows the restart.
 fn transition(name: &str) -> Option<UnitTransition> {
     if state_link(name, "stopping").is_symlink() && is_locked(name) {
         return Some(UnitTransition::Stopping);
@@ -158,7 +166,13 @@ fn transition(name: &str) -> Option<UnitTransition> {
 
     let is_starting = state_link(name, "starting").is_symlink()
         && (is_locked(name) || processes(name).is_ok_and(|pids| !pids.is_empty()));
-    is_starting.then_some(UnitTransition::Starting)
+    let is_restarting = || {
+        // A stop creates its link before it removes `started`, so the order of the tests matters.
+        !state_link(name, "started").is_symlink()
+            && !state_link(name, "stopping").is_symlink()
+            && restart_commands(name).is_ok_and(|pids| !pids.is_empty())
+    };
+    (is_starting || is_restarting()).then_some(UnitTransition::Starting)
 }
 
 /// Returns when OpenRC marked the service as started, in seconds since the Unix epoch. A respawn by

@@ -8,6 +8,7 @@ use super::eventually;
 use super::inits::{INITS, Machine};
 use super::unit_cost::{await_quiet, await_running, machine_with_unit};
 use super::unit_logs::start_journal;
+use crate::lab::support::network::require;
 use crate::support::command::Running;
 use crate::support::load::side_by_side;
 
@@ -65,6 +66,17 @@ fn begin_slow(machine: &Machine, order: &str) -> Running {
     running
 }
 
+/// Begins `rc-service app restart`, and holds it between its stop and its start until strace is
+/// killed. The command's second symbolic link is the one for the state `starting`.
+fn stall_between_halves(machine: &Machine) -> Running {
+    let line = "strace -o /dev/null -e trace=?symlink,symlinkat \
+                -e inject=?symlink,symlinkat:delay_enter=1000s:when=2 rc-service app restart";
+    let log = File::create(machine.file("run/said")).unwrap();
+    let running = Running::start(&machine.prefix, line.split_whitespace(), log);
+    eventually("the stop has finished", || machine.run("rc-service app status").code == 3);
+    running
+}
+
 /// Lets `count` more probes fail, and then ends the slow `phase`.
 fn finish_after_probes(machine: &Machine, phase: &str, count: u64) {
     machine.write("run/refused", "");
@@ -116,6 +128,31 @@ fn a_restart_between_two_checks_of_the_unit_gives_the_probes_their_grace() {
         finish_after_probes(&machine, "start", 30);
         assert_restarted_without_failure(&machine);
     });
+}
+
+/// R296
+#[test]
+fn the_gap_between_the_halves_of_a_restart_by_openrc_is_no_failure() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some(machine) = machine_with_server("openrc") else { return };
+    machine.write("run/slow-start", "");
+    let _restart = stall_between_halves(&machine);
+    finish_after_probes(&machine, "start", 40);
+
+    machine.kill("^strace");
+    assert_restarted_without_failure(&machine);
+}
+
+/// R296
+#[test]
+fn a_restart_by_openrc_that_hangs_between_its_halves_fails_after_the_timeout() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some(machine) = machine_with_server("openrc") else { return };
+    machine.must("quorate service set shop run.timeout=15s");
+    machine.must("quorate service restart shop");
+
+    let _restart = stall_between_halves(&machine);
+    await_event(&machine, "did not start within 15s");
 }
 
 /// R296
