@@ -114,10 +114,19 @@ impl<'a> Project<'a> {
     }
 
     pub(super) fn create(&self, patience: Patience<'_>) -> Result<Vec<Container>, String> {
-        let up = [self.words(&["up", "--no-start"]), self.line.options.without(ATTACHED_OPTIONS)];
-        self.engine.begin(&[&up.concat()[..], &self.line.services].concat())?.finish(patience)?;
+        self.update(patience)?;
+        let mut containers = self.existing(patience)?;
 
-        let containers = self.existing(patience)?;
+        // podman-compose 1.3 keeps a container whose image has changed.
+        if self.engine.is_podman() {
+            let outdated = self.with_outdated_image(&containers, patience)?;
+            if !outdated.is_empty() {
+                self.engine.apply(&["rm", "--force", "--depend"], &outdated, patience)?;
+                self.update(patience)?;
+                containers = self.existing(patience)?;
+            }
+        }
+
         self.engine.disarm(&containers, patience).map_err(|why| {
             let advice = "; remove `restart` from the Compose file, or use Podman 5.1 or later";
             if self.engine.is_podman() { why + advice } else { why }
@@ -127,6 +136,51 @@ impl<'a> Project<'a> {
         let running = ids_of(containers.iter().filter(|it| it.is_running()));
         self.engine.apply(&["stop"], &running, patience)?;
         Ok(containers)
+    }
+
+    /// Lets Compose create the containers that are missing, and replace those that have changed.
+    fn update(&self, patience: Patience<'_>) -> Result<(), String> {
+        let up = |operands: &[String]| {
+            let options = self.line.options.without(ATTACHED_OPTIONS);
+            let words = [&self.words(&["up", "--no-start"]), &options, operands].concat();
+            self.engine.begin(&words)?.finish(patience).map(drop)
+        };
+        let is_compose_1 = self.name.is_none() && !self.engine.is_podman();
+        if !is_compose_1 {
+            return up(&self.line.services);
+        }
+
+        // Compose 1 waits for the conditions of `depends_on` even if it starts nothing, but only among
+        // the services of one command (`feed_queue` in compose/parallel.py).
+        let mut open: Vec<_> = self.services.keys().cloned().collect();
+        while !open.is_empty() {
+            let must_wait = |name: &String| {
+                dependencies_of(&self.services[name]).iter().any(|other| open.contains(other))
+            };
+            let (waiting, due): (Vec<_>, Vec<_>) = open.iter().cloned().partition(must_wait);
+            if due.is_empty() {
+                return Err("the services depend on each other".to_owned());
+            }
+            up(&[vec!["--no-deps".to_owned()], due].concat())?;
+            open = waiting;
+        }
+        Ok(())
+    }
+
+    fn with_outdated_image(
+        &self,
+        containers: &[Container],
+        patience: Patience<'_>,
+    ) -> Result<Vec<String>, String> {
+        let mut outdated = Vec::new();
+        for container in containers {
+            if let Some(image) = container.image_name()
+                && !self.engine.is_current(container, image, patience)?
+            {
+                outdated.push(container.id.clone());
+            }
+        }
+        Ok(outdated)
     }
 
     /// Returns the command that starts the containers, and ends when the last one has started.

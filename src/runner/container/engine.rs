@@ -53,7 +53,7 @@ pub(super) struct Container {
     pub(super) id: String,
     name: String,
     /// The id of the image.
-    pub(super) image: String,
+    image: String,
     pub(super) state: ContainerState,
     config: serde_json::Value,
     host_config: serde_json::Value,
@@ -209,16 +209,20 @@ impl Engine {
         self.ask(&[arguments, &ids].concat(), patience).map(drop)
     }
 
-    /// Returns the containers that match any of `filters`.
+    /// Returns the containers that match any of `filters`, of which at most one is a label.
     pub(super) fn find(
         &self,
         filters: &[String],
         patience: Patience<'_>,
     ) -> Result<Vec<Container>, String> {
-        let list = |filter: &String| {
-            self.begin(&self.words(&["ps", "--all", "--quiet", "--no-trunc", "--filter", filter]))
+        // Filters with the same key are alternatives, but those with different keys are not.
+        let list = |group: &[String]| {
+            let options = group.iter().map(|filter| format!("--filter={filter}")).collect();
+            let words = [self.words(&["ps", "--all", "--quiet", "--no-trunc"]), options];
+            self.begin(&words.concat())
         };
-        let calls: Vec<_> = filters.iter().map(list).collect::<Result<_, _>>()?;
+        let groups = filters.chunk_by(|a, b| a.split('=').next() == b.split('=').next());
+        let calls: Vec<_> = groups.map(list).collect::<Result<_, _>>()?;
 
         let mut ids = Vec::new();
         for call in calls {
@@ -253,6 +257,17 @@ impl Engine {
             // The exit code is the same if the engine does not work at all.
             Err(_) => self.ask(&["ps", "--quiet"], patience).map(|_| None),
         }
+    }
+
+    /// Returns whether `container` has the image that the name `image` stands for now. An image that
+    /// has lost its name still serves the container.
+    pub(super) fn is_current(
+        &self,
+        container: &Container,
+        image: &str,
+        patience: Patience<'_>,
+    ) -> Result<bool, String> {
+        Ok(self.image_id(image, patience)?.is_none_or(|id| id == container.image))
     }
 
     /// Switches the restart policy of `containers` off, so that the engine never starts them.
@@ -305,6 +320,10 @@ impl Container {
     /// Podman does not call a paused or stopping container running.
     pub(super) fn is_running(&self) -> bool {
         self.state.running || self.state.pid != 0
+    }
+
+    pub(super) fn image_name(&self) -> Option<&str> {
+        self.config["Image"].as_str()
     }
 
     pub(super) fn label(&self, name: &str) -> Option<&str> {

@@ -148,10 +148,7 @@ impl<'a> Single<'a> {
         if self.image().is_none() {
             return Ok(true);
         }
-
-        // An image that has lost its name still serves the container.
-        let image = self.engine.image_id(&self.line.image, patience)?;
-        Ok(image.is_none_or(|id| id == container.image))
+        self.engine.is_current(container, &self.line.image, patience)
     }
 
     fn create_arguments(&self, digest: &str) -> Vec<String> {

@@ -13,7 +13,7 @@ use quorate_system::{clock, containers};
 use rustix::process::Signal;
 
 use super::LEDGERS;
-use super::engine::{Patience, ids_of};
+use super::engine::{Engine, Patience, ids_of};
 use super::ledger::{Certainty, Ledger, LedgerEntry};
 
 /// The task of the helper.
@@ -80,16 +80,11 @@ fn stop_through_engine(entry: &LedgerEntry, certainty: Certainty) -> Result<(), 
     });
     killer.map_err(|error| format!("cannot start a thread: {error}"))?;
 
-    let patience = Patience::usual();
-    let filters: Vec<_> = ids.iter().map(|id| format!("id={id}")).collect();
-    let stopped = engine.find(&filters, patience).and_then(|found| {
-        engine.end(found.iter(), "0", patience)?;
-        if engine.is_podman() {
-            // A conmon that has been killed has not removed the forwarding rules.
-            engine.apply(&["container", "cleanup"], &ids_of(&found), patience)?;
-        }
-        Ok(())
-    });
+    let mut stopped = end_all(engine, ids);
+    if stopped.is_err() && engine.is_podman() {
+        // Podman fails once if conmon has been killed, and then knows that the container has ended.
+        stopped = end_all(engine, ids);
+    }
 
     // A daemon that has exited starts nothing any more.
     let is_evident = *is_visible && engine.has_exited();
@@ -100,6 +95,20 @@ fn stop_through_engine(entry: &LedgerEntry, certainty: Certainty) -> Result<(), 
         }
         Ok(()) | Err(_) => Ok(()),
     }
+}
+
+/// Makes `engine` stop those of the containers `ids` that still exist.
+fn end_all(engine: &Engine, ids: &[String]) -> Result<(), String> {
+    let patience = Patience::usual();
+    let filters: Vec<_> = ids.iter().map(|id| format!("id={id}")).collect();
+    let found = engine.find(&filters, patience)?;
+    engine.end(found.iter(), "0", patience)?;
+
+    // A conmon that has been killed has not removed the forwarding rules.
+    if engine.is_podman() {
+        engine.apply(&["container", "cleanup"], &ids_of(&found), patience)?;
+    }
+    Ok(())
 }
 
 /// Kills the processes of the containers `ids`, and returns whether they have died.

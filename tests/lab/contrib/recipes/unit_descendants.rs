@@ -66,6 +66,7 @@ fn await_recorded(machine: &Machine) -> String {
     pid
 }
 
+/// R320
 #[test]
 fn a_program_under_su_gets_sigterm_once_and_is_killed_if_it_stays() {
     side_by_side(WITHOUT_GROUPS, |init| {

@@ -113,7 +113,9 @@ def fetched_image(site: Site) -> None:
 
     def serve(host: Host) -> Process:
         registry = [sys.executable, Path(__file__).with_name("registry.py"), host.root / "srv/image"]
-        return Process([*host.machine.prefix, *registry], subprocess.DEVNULL)
+        process = Process([*host.machine.prefix, *registry], subprocess.DEVNULL)
+        until("the registry listens", lambda: host.do("ss -Hltn sport 5000"), pause=0.1)
+        return process
 
     image = "127.0.0.1:5000/shop"
     registries = [serve(site.master)]
@@ -168,7 +170,8 @@ def dependencies(site: Site) -> None:
 
     # The worker ignores the signal, and the database waits for it.
     with site.stubborn():
-        site.master.try_asking("service stop shop --wait 0s")
+        site.master.do("quorate service stop shop >/dev/null 2>&1 &")
+        until("the service is stopping", lambda: "stopping" in site.master.ask("service list"), pause=0.1)
         ticks = len(site.ticks())
         until("the worker goes on", lambda: len(site.ticks()) > ticks + 40, pause=0.1)
         expect("the database before the worker's end", order.read_text(), "")
@@ -224,7 +227,9 @@ def scripts(site: Site) -> None:
     site.master.ask("service set app run.command=/srv/tasks")
     site.master.ask("service start app")
     until("a task has finished", (site.shared / "tasks").exists, pause=0.2)
+    site.master.ask("service set app stop=1s")
     site.remove("app")
+    until("the last task has ended", lambda: not processes(site.master, NAP), pause=0.2)
 
 
 @only(engine="docker", line="run")
@@ -261,8 +266,8 @@ def without_root(site: Site) -> None:
     host = site.master
     host.do("install -d -o nobody /srv/home")
     as_user = "setpriv --reuid nobody --regid docker --clear-groups env HOME=/srv/home"
-    quorate = f"{as_user} QUORATE_SECRET={32 * '7a'} QUORATE_PEERS=a=127.0.0.1:9911 quorate --home /srv/home"
-    host.do(f"cd /; {quorate} serve --name a stop=1s -- docker {NAP_LINE} 1d >/srv/home/log 2>&1 &")
+    quorate = f"{as_user} quorate --home /srv/home"
+    host.do(f"cd /; {quorate} serve --cluster own --name a --listen 127.0.0.1:9911 stop=1s -- docker {NAP_LINE} 1d >/srv/home/log 2>&1 &")
     until("the container runs", lambda: processes(host, NAP), pause=0.2)
     first = processes(host, NAP)
 

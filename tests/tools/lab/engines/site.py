@@ -247,7 +247,7 @@ def install(played: Site, host: Host) -> None:
 @contextlib.contextmanager
 def site(program: Path, setup: Setup) -> Iterator[Site]:
     variables = {"QUORATE_LAB_ROOT": str(debian_with_docker(setup.debian))}
-    logs = f"timeout 10 {setup.client} ps --all; tail {LOG} /var/log/quorate-services.log"
+    logs = f"timeout 10 {setup.client} ps --all; tail {LOG} /var/log/quorate-services.log /srv/home/log"
     with tempfile.TemporaryDirectory(dir="/dev/shm") as shared:
         folders = [f"{shared}:/shared", *([f"{setup.clients}:/clients"] if setup.clients else [])]
         with hosts_with_disks(program, variables, logs, setup.init, folders) as (hosts, _):
