@@ -36,6 +36,8 @@ pub(crate) enum RunnerRule {
     StrayScript,
     /// R330: the failure of a check earns trust only while the service runs on the master.
     TrustNeedsRunningService,
+    /// R330: the failure of a check earns trust only if the master has the same definition.
+    TrustNeedsSameDefinition,
     /// R330: a check has to fail for longer than it takes to learn of a fault of the master.
     TrustNeedsLastingFailure,
     /// R330: the trust in a check is stored on disk, so that it survives a reboot.

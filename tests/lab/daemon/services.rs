@@ -16,6 +16,7 @@ mod routes;
 mod secret_files;
 mod slow_machine;
 mod steps;
+mod strays;
 mod sudo;
 mod trial;
 

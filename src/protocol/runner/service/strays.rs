@@ -55,7 +55,8 @@ impl ServiceRun {
     fn master_run<'a>(&self, definition: &Definition, round: &Round<'a>) -> Option<&'a MasterRun> {
         let run = round.situation.master_runs.get(&self.name)?;
         let is_followed = self.wanted == Some((Role::Backup, run.term));
-        let is_same = run.digest == definition.digest;
+        let is_same =
+            run.digest == definition.digest || !keeps(RunnerRule::TrustNeedsSameDefinition);
         (is_followed && is_same && self.has_settled_backup(definition)).then_some(run)
     }
 

@@ -40,6 +40,7 @@ mod handovers;
 mod edits;
 mod floors;
 mod failed_stops;
+mod strays;
 mod workers;
 
 use std::collections::BTreeMap;

@@ -55,8 +55,19 @@ pub(super) struct Plan {
     pub(super) web_needs_disk: bool,
     /// Whether the `disk` service has an IP address.
     pub(super) has_address: bool,
+    /// The `check` of the script of the `disk` service, if it has one.
+    pub(super) disk_check: Option<CheckKind>,
     /// The rule of the election that is disabled for a mutation test, if any.
     pub(super) missing: Option<Rule>,
+}
+
+/// What the `check` of a script tests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum CheckKind {
+    /// Whether the disk is attached to this machine.
+    Local,
+    /// Whether the service answers at its floating address, on whichever machine.
+    ThroughAddress,
 }
 
 impl Plan {
@@ -80,6 +91,7 @@ impl Plan {
             has_backup: false,
             web_needs_disk: false,
             has_address: false,
+            disk_check: None,
             missing: None,
         }
     }
@@ -144,7 +156,11 @@ impl Plan {
 
     /// Returns the service definitions on `node`, by name. A witness has none.
     pub(super) fn services(&self, node: usize) -> BTreeMap<String, Definition> {
-        let mut disk = definition(vec![script("attach", "detach")]);
+        let step = match self.disk_check {
+            Some(_) => checked_script("attach"),
+            None => script("attach", "detach"),
+        };
+        let mut disk = definition(vec![step]);
         if self.has_address {
             disk.addresses.push("192.0.2.10".to_owned());
         }
@@ -187,6 +203,12 @@ pub(super) fn script(start: &str, stop: &str) -> Step {
         timeout: START_TIMEOUT,
         stops_containers: false,
     })
+}
+
+/// Returns a script step with this `start` command, a `stop` and a `check`.
+pub(super) fn checked_script(start: &str) -> Step {
+    let Step::Script(script) = script(start, "detach") else { unreachable!("it is a script") };
+    Step::Script(ScriptStep { check: Some(vec!["check".to_owned()]), ..script })
 }
 
 fn command(program: &str) -> Step {

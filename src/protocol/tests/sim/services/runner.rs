@@ -1,21 +1,24 @@
 //! The simulated service runner process. It drives the production state machine, and simulates its
 //! files, probes and IP addresses.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::defects::{Defect, WORKLOADS, Workload};
-use super::plan::Plan;
+use super::plan::{CheckKind, Plan};
 use super::steps::{Resource, Steps};
-use super::world::{Bus, Channel, Event, millis, time_of};
-use crate::runner::definition::Definition;
+use super::world::{Bus, Channel, Event, millis, seconds, time_of};
+use crate::runner::definition::{Definition, Step};
 use crate::runner::effects::{
     DaemonOrder, FileOrder, Input, Observations, ProbeState, ServiceObservation, ServiceOrder,
-    StepState, WatchResult,
+    StepOrder, StepState, WatchResult,
 };
 use crate::runner::machine::Machine;
-use crate::runner::record::FoundRecord;
+use crate::runner::record::{AppliedStep, FoundRecord};
 use crate::tests::sim::clock::TrueTime;
-use crate::types::Moment;
+
+/// How often a follower runs the `check` of a script.
+const CHECK_INTERVAL: Duration = seconds(10);
 
 /// The state on a machine that survives a restart of the runner.
 pub(super) struct RunnerFiles {
@@ -26,6 +29,9 @@ pub(super) struct RunnerFiles {
     pub(super) is_read_only: bool,
     /// The current defect of each workload, indexed by `Workload`.
     pub(super) defects: [Option<Defect>; WORKLOADS],
+    /// The master's script, while this machine gets an answer from its floating address.
+    pub(super) answering_step: Option<Step>,
+    disk_check: Option<CheckKind>,
 }
 
 impl RunnerFiles {
@@ -35,7 +41,16 @@ impl RunnerFiles {
             record: FoundRecord::Missing,
             is_read_only: false,
             defects: [None; WORKLOADS],
+            answering_step: None,
+            disk_check: plan.disk_check,
         }
+    }
+
+    /// Returns whether `order` stops a script that no runner on this machine has started.
+    fn is_stray_stop(&self, order: &StepOrder) -> bool {
+        let StepOrder::CleanUp(applied) = order else { return false };
+        let FoundRecord::Intact(record) = &self.record else { return false };
+        applied.step.is_watched_by_check() && record.steps.iter().all(|it| it.step != applied.step)
     }
 }
 
@@ -63,6 +78,8 @@ pub(super) struct Runner {
     services: BTreeMap<String, ServiceObservation>,
     /// The names of the services that have an IP address.
     addressed: Vec<String>,
+    /// The watched steps of each service.
+    watched: BTreeMap<String, Vec<AppliedStep>>,
 }
 
 impl Runner {
@@ -79,6 +96,7 @@ impl Runner {
             index,
             services: BTreeMap::new(),
             addressed: Vec::new(),
+            watched: BTreeMap::new(),
         }
     }
 
@@ -128,8 +146,15 @@ impl Runner {
 
     /// Reads the service files, which are always valid, and passes them to the state machine.
     fn load(&mut self, files: &RunnerFiles, bus: &Bus) {
-        for name in files.services.keys() {
-            self.services.entry(name.clone()).or_default().has_new_addresses = true;
+        for (name, definition) in &files.services {
+            let service = self.services.entry(name.clone()).or_default();
+            service.has_new_addresses = true;
+
+            let watched = self.watched.entry(name.clone()).or_default();
+            if watched.iter().any(|applied| !definition.run.contains(&applied.step)) {
+                watched.clear();
+                service.watched.clear();
+            }
         }
         let addressed = files.services.iter().filter(|(_, it)| !it.addresses.is_empty());
         self.addressed = addressed.map(|(name, _)| name.clone()).collect();
@@ -146,11 +171,12 @@ impl Runner {
             return;
         }
 
+        self.inspect_watched(steps, files, bus);
         let mut observed = self.observe(steps, files);
         for round in 0.. {
             assert!(round < 100, "the state machine is still busy after 100 rounds");
-            // The wall-clock time appears only in reports, so a constant will do.
-            let wall_ms = 1;
+            // The wall-clock time appears only in reports, where zero means that it is unset.
+            let wall_ms = 1 + bus.elapsed().as_millis() as u64;
             let effects = self.machine.advance(&observed, bus.moment(), wall_ms);
             let is_quiet = effects.is_empty();
 
@@ -158,6 +184,8 @@ impl Runner {
                 bus.trace(self.index, format_args!("runner: {message}"));
             }
 
+            let stray_stops = effects.steps.iter().filter(|(_, it)| files.is_stray_stop(it));
+            steps.resources.stray_stops += stray_stops.count() as u32;
             steps.execute(effects.steps, bus.now);
             for (name, order) in effects.services {
                 // If the runner stops the checks while they are failing, it is taking the service
@@ -179,6 +207,8 @@ impl Runner {
                 self.send(order, bus);
             }
 
+            self.inspect_watched(steps, files, bus);
+
             // Stop once a round has neither issued an order nor changed an observation.
             let previous = std::mem::replace(&mut observed, self.observe(steps, files));
             if is_quiet && observed == previous {
@@ -186,7 +216,37 @@ impl Runner {
             }
         }
 
-        self.wake = self.machine.next_wake(bus.moment()).map(time_of);
+        let machine_wake = self.machine.next_wake(bus.moment()).map(time_of);
+        self.wake = machine_wake.into_iter().chain(self.next_check()).min();
+    }
+
+    /// Updates the results of the watched steps. That of a unit is always current.
+    fn inspect_watched(&mut self, steps: &Steps, files: &RunnerFiles, bus: &Bus) {
+        for (name, service) in &mut self.services {
+            for AppliedStep { index, step, .. } in self.watched.get(name).into_iter().flatten() {
+                let result = service.watched.entry(*index).or_default();
+                let is_script = step.is_watched_by_check();
+                let is_due =
+                    result.is_none_or(|it| time_of(it.began).after(CHECK_INTERVAL) <= bus.now);
+                if is_script && !is_due {
+                    continue;
+                }
+
+                let passes = if is_script && files.disk_check == Some(CheckKind::ThroughAddress) {
+                    files.answering_step.as_ref() == Some(step)
+                } else {
+                    steps.holds(Resource::of(step))
+                };
+                let state = if passes { StepState::Running } else { StepState::Stopped };
+                *result = Some(WatchResult { state, began: bus.moment() });
+            }
+        }
+    }
+
+    /// Returns when the `check` of the disk's script runs next, if that step is watched.
+    fn next_check(&self) -> Option<TrueTime> {
+        let result = self.services.get("disk")?.watched.values().flatten().next()?;
+        Some(time_of(result.began).after(CHECK_INTERVAL))
     }
 
     /// Returns the runner's view of its steps and services, with the injected defects applied.
@@ -207,11 +267,6 @@ impl Runner {
             service.health =
                 if is_healthy { ProbeState::Passes } else { ProbeState::Fails("".into()) };
             service.are_addresses_settled = true;
-            if let Some(result) = service.watched.values_mut().next() {
-                let is_held = steps.holds(Resource::Unit);
-                let state = if is_held { StepState::Running } else { StepState::Stopped };
-                *result = Some(WatchResult { state, began: Moment { boot_ns: 0, raw_ns: 0 } });
-            }
         }
 
         Observations {
@@ -223,7 +278,7 @@ impl Runner {
         }
     }
 
-    /// Carries out an order that concerns the addresses, checks or units of the service `name`.
+    /// Carries out an order that concerns the addresses, checks or watched steps of the service `name`.
     fn execute(&mut self, name: &str, order: &ServiceOrder) {
         let service = self.services.get_mut(name).expect("orders are for services with a file");
         match order {
@@ -235,7 +290,8 @@ impl Runner {
             // Simulated results are always current, so there is nothing to restart.
             ServiceOrder::RestartHealth | ServiceOrder::RestartChecks => {}
             ServiceOrder::WatchSteps(steps) => {
-                service.watched = steps.iter().map(|applied| (applied.index, None)).collect();
+                service.watched.retain(|index, _| steps.iter().any(|it| it.index == *index));
+                self.watched.insert(name.to_owned(), steps.clone());
             }
         }
     }

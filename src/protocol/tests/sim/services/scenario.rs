@@ -681,7 +681,7 @@ pub(super) fn transfer(master: &mut Host, to: usize, bus: &mut Bus) {
 }
 
 /// Replaces the steps of the `disk` service on `host` by `run`, and makes the runner reload.
-fn edit(host: &mut Host, run: Vec<Step>, bus: &Bus) {
+pub(super) fn edit(host: &mut Host, run: Vec<Step>, bus: &Bus) {
     bus.trace(host.index, format_args!("edit: {}", run[0]));
     let disk = host.runner_files.services.get_mut("disk").unwrap();
     *disk = Definition { addresses: disk.addresses.clone(), ..definition(run) };

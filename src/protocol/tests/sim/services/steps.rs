@@ -110,6 +110,8 @@ pub(super) struct Resources {
     /// The workloads that have gone down or failed to start since the oracles last drained this
     /// list.
     pub(super) failures: Vec<Workload>,
+    /// How often the runner has ordered the `stop` of a script that it had not started.
+    pub(super) stray_stops: u32,
     web_needs_disk: bool,
     /// Whether the command of `web` cannot start, because it needs the disk and the disk has not
     /// started.

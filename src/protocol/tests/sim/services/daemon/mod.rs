@@ -34,6 +34,7 @@ mod takeover;
 mod runner_link;
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ use crate::message::{Envelope, Message};
 use crate::mutant::Rule;
 use crate::node::Node;
 use crate::runner::knowledge;
-use crate::runner::messages::{RunnerReport, Situation};
+use crate::runner::messages::{MasterRun, RunnerReport, Situation};
 use crate::status::Status;
 use crate::takeover::{HolderNews, Takeover};
 use crate::tenants::{ActivationGate, LeaseSpan, StopTime, TenantId, Tenants};
@@ -90,6 +91,9 @@ pub(super) struct DaemonFiles {
     services: Vec<Label>,
     /// Whether the node ended its last term as master because a hook or a program kept failing.
     has_given_up: bool,
+    /// The runs of services that the replicated service record lists. `None` unless a script has a
+    /// `check`, because the record is not simulated otherwise.
+    master_runs: Option<BTreeMap<String, MasterRun>>,
     /// The rule of the election that is disabled, if any.
     missing: Option<Rule>,
 }
@@ -111,6 +115,7 @@ impl DaemonFiles {
             has_cleanup_marker: false,
             services: plan.services(index).keys().map(|name| name.as_str().into()).collect(),
             has_given_up: false,
+            master_runs: plan.disk_check.map(|_| BTreeMap::new()),
             missing: plan.missing,
         }
     }

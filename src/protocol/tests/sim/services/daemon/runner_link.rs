@@ -9,6 +9,8 @@
 //! | set | `None` | a runner is connected |
 //! | `None` | set | the runner has disconnected, but its step supervisors may be alive |
 
+use std::collections::BTreeMap;
+
 use super::{Daemon, DaemonFiles, KILL_TIME, Session};
 use crate::effects::Input;
 use crate::fitness::{Fitness, Unfitness};
@@ -16,7 +18,7 @@ use crate::holders::CleanupNeed;
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
 use crate::runner::lease::Limits;
-use crate::runner::messages::{MaintenanceKind, RunnerReport, Situation};
+use crate::runner::messages::{MaintenanceKind, MasterRun, RunnerReport, Situation};
 use crate::status::{CurrentRole, Status};
 use crate::tenants::{LeaseSpan, LeaseUpdate, StopTime};
 use crate::tests::sim::services::world::{Bus, Channel, Event, time_of};
@@ -176,7 +178,7 @@ impl Daemon {
             _ => 0,
         };
 
-        Situation {
+        let mut situation = Situation {
             ping: 0,
             follows: master.map(|master| (master.term.0, master.id.to_string())),
             undo: self.report().map(|report| report.undo).unwrap_or_default(),
@@ -188,6 +190,31 @@ impl Daemon {
             maintenance: self.is_in_maintenance().then_some(MaintenanceKind::Paused),
             shared_failures: self.seen.shared_failures.iter().map(ToString::to_string).collect(),
             ..Situation::default()
+        };
+
+        if let Some(runs) = &files.master_runs {
+            let is_candidate =
+                matches!(status.current_role, CurrentRole::Candidate | CurrentRole::Winner);
+            situation.candidacy = is_candidate.then_some(status.term.0);
+            situation.dead_after_ms =
+                self.committed().config.timing.dead_after().as_millis() as u64;
+            if master.is_some() && status.stopping_master.is_none() {
+                situation.master_runs.clone_from(runs);
+            }
+        }
+        situation
+    }
+
+    /// Applies a commit of the service record, which lists the master's `runs`.
+    pub(in crate::tests::sim::services) fn learn_master_runs(
+        &mut self,
+        runs: &BTreeMap<String, MasterRun>,
+        files: &mut DaemonFiles,
+        bus: &Bus,
+    ) {
+        if files.master_runs.as_ref() != Some(runs) {
+            files.master_runs = Some(runs.clone());
+            self.timers.reconcile = Some(bus.now);
         }
     }
 
