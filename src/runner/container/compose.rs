@@ -114,6 +114,8 @@ impl<'a> Project<'a> {
     }
 
     pub(super) fn create(&self, patience: Patience<'_>) -> Result<Vec<Container>, String> {
+        // This fails sooner than Compose if the engine hangs.
+        self.engine.check_answers(patience)?;
         self.update(patience)?;
         let mut containers = self.existing(patience)?;
 

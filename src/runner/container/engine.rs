@@ -224,6 +224,7 @@ impl Engine {
         let groups = filters.chunk_by(|a, b| a.split('=').next() == b.split('=').next());
         let calls: Vec<_> = groups.map(list).collect::<Result<_, _>>()?;
 
+        let patience = patience.at_most(ANSWER_WITHIN);
         let mut ids = Vec::new();
         for call in calls {
             ids.extend(call.finish(patience)?.lines().map(str::to_owned));
@@ -246,6 +247,10 @@ impl Engine {
             .map_err(|error| format!("cannot read the engine's list of containers: {error}"))
     }
 
+    pub(super) fn check_answers(&self, patience: Patience<'_>) -> Result<(), String> {
+        self.ask(&["ps", "--quiet"], patience.at_most(ANSWER_WITHIN)).map(drop)
+    }
+
     /// Returns the id of `image`, or `None` if the engine lacks it.
     pub(super) fn image_id(
         &self,
@@ -255,7 +260,7 @@ impl Engine {
         match self.ask(&["image", "inspect", "--format", "{{.Id}}", image], patience) {
             Ok(id) => Ok(Some(id.trim().to_owned())),
             // The exit code is the same if the engine does not work at all.
-            Err(_) => self.ask(&["ps", "--quiet"], patience).map(|_| None),
+            Err(_) => self.check_answers(patience).map(|()| None),
         }
     }
 
@@ -355,6 +360,10 @@ impl Patience<'_> {
 
     pub(super) fn of(span: Duration) -> Self {
         Self { deadline: Deadline::after(span), interruption: None }
+    }
+
+    pub(super) fn at_most(self, span: Duration) -> Self {
+        Self { deadline: self.deadline.min(Deadline::after(span)), ..self }
     }
 
     /// Waits until `source` is readable. Returns false if the patience ends first.

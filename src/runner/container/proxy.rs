@@ -41,6 +41,8 @@ const FORWARDED: [i32; 11] = [
 ];
 /// The interval at which a start is looked at.
 const POLL_EVERY: Duration = Duration::from_millis(10);
+/// How long the engine may take to learn of an exit. The service is down meanwhile.
+const EXIT_CODE_WITHIN: Duration = Duration::from_secs(5);
 /// How long the end of the proxy waits for the engine's last output and its cleanup. A frozen engine
 /// delays a handover by this time.
 const TIDY_WITHIN: Duration = Duration::from_secs(2);
@@ -153,7 +155,7 @@ impl<'a> Proxy<'a> {
         let mut output = ContainerOutput::of_start(self.engine, &container.id)?;
         let is_visible = self.engine.is_visible();
         loop {
-            let pause = Patience { deadline: Deadline::after(POLL_EVERY), ..patience };
+            let pause = patience.at_most(POLL_EVERY);
             let has_exited = output.client.as_ref().is_none_or(|client| pause.awaits(client));
             if patience.deadline.has_passed() || self.is_ordered_to_stop() {
                 return Err(format!("the container did not start within {START_TIMEOUT:?}"));
@@ -264,7 +266,7 @@ impl<'a> Proxy<'a> {
     /// the step if the step ends too.
     fn handle_end(&mut self, at: usize) -> Result<Option<u8>, String> {
         let patience = self.patience();
-        let code = self.members[at].exit_code(self.engine, patience)?;
+        let code = self.members[at].exit_code(self.engine, patience.at_most(EXIT_CODE_WITHIN))?;
         if self.members.len() == 1 && self.members[at].conduct.service.is_empty() {
             return Ok(Some(code));
         }

@@ -117,8 +117,7 @@ impl<'a> Single<'a> {
     fn pull_if_asked(&self, patience: Patience<'_>) {
         let is_asked = matches!(self.line.options.last("--pull"), Some("always" | "newer"));
         if is_asked && let Some(NeededImage { fetch: Some(pull), .. }) = self.image() {
-            let patience =
-                Patience { deadline: Patience::of(NEWER_IMAGE_WITHIN).deadline, ..patience };
+            let patience = patience.at_most(NEWER_IMAGE_WITHIN);
             if let Err(why) = self.engine.begin(&pull).and_then(|call| call.finish(patience)) {
                 helper::print("quorate", &format!("cannot pull a newer image: {why}"));
             }

@@ -201,7 +201,7 @@ fn readiness(plan: &Plan, command: &[String]) -> Readiness {
             let format = "{{.Store.GraphRoot}}/{{.Store.GraphDriverName}}-images/images.json";
             found.files.push(engine.ask(&["info", "--format", format], patience)?.trim().into());
         } else {
-            engine.ask(&["ps", "--quiet", "--latest"], patience)?;
+            engine.check_answers(patience)?;
         }
 
         let images = plan.workload(patience)?.images();
