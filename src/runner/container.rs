@@ -18,8 +18,9 @@
 //! - The `watch` finds out whether the node could start the containers, and whether they run on a
 //!   follower. It asks the engine through the helper process of `survey`.
 //!
-//! `engine` runs the client's commands. `plan` has what differs between `single` and `compose`.
+//! `engine` runs the commands of a `client`. `plan` has what differs between `single` and `compose`.
 
+mod client;
 mod engine;
 mod ledger;
 mod plan;

@@ -47,25 +47,25 @@ fn is_monitor(pid: i32) -> bool {
     matches!(procfs::name_of(pid).as_str(), "containerd-shim" | "conmon")
 }
 
-/// Follows the monitors of this machine, and reads only the names of new processes.
+/// Notices that a container has started on this machine. It reads only the names of new processes.
 #[derive(Debug, Default)]
 pub struct MonitorScan {
     /// The processes of the last scan.
     seen: BTreeSet<i32>,
-    /// Those that two scans have found to be no monitor. A single scan may see a monitor before it
-    /// has executed its program.
-    others: BTreeSet<i32>,
+    /// Those that two scans have looked at. A single scan may see a monitor before it has executed its
+    /// program, or before the engine calls its container running.
+    settled: BTreeSet<i32>,
 }
 
 impl MonitorScan {
-    /// Returns the process ids of all monitors.
-    pub fn monitors(&mut self) -> io::Result<BTreeSet<i32>> {
-        let all: BTreeSet<i32> = procfs::pids()?.collect::<io::Result<_>>()?;
-        let monitors: BTreeSet<i32> =
-            all.difference(&self.others).copied().filter(|pid| is_monitor(*pid)).collect();
+    /// Returns whether there may be a monitor that the last scan but one has not seen.
+    pub fn has_news(&mut self) -> bool {
+        let all = procfs::pids().and_then(Iterator::collect::<io::Result<BTreeSet<i32>>>);
+        let Ok(all) = all else { return true };
 
-        self.others = &(&all & &self.seen) - &monitors;
+        let has_news = all.difference(&self.settled).any(|pid| is_monitor(*pid));
+        self.settled = &all & &self.seen;
         self.seen = all;
-        Ok(monitors)
+        has_news
     }
 }

@@ -13,7 +13,8 @@ use quorate_settings::duration;
 use serde::Deserialize;
 use serde_yaml::Value;
 
-use super::engine::{Container, Engine, Patience, ids_of};
+use super::client::Patience;
+use super::engine::{Container, Engine, ids_of};
 use super::plan::{Conduct, NeededImage};
 use crate::program::DIRECTORY;
 
@@ -69,6 +70,11 @@ impl<'a> Project<'a> {
             services.retain(|name, _| selected.contains(name));
         }
         Ok(Self { engine, line, name, services })
+    }
+
+    /// Reads the Compose files again.
+    pub(super) fn current(&self, patience: Patience<'_>) -> Result<Self, String> {
+        Self::read(self.engine, self.line, patience)
     }
 
     pub(super) fn images(&self) -> Vec<NeededImage> {
@@ -231,6 +237,12 @@ impl<'a> Project<'a> {
             .chain(arguments.iter().map(|it| (*it).to_owned()))
             .collect()
     }
+}
+
+/// Returns whether `new` is another container for the same replica of the same service as `old`.
+pub(super) fn replaces(new: &Container, old: &Container) -> bool {
+    let labels = [SERVICE_LABEL, "com.docker.compose.container-number"];
+    new.id != old.id && labels.iter().all(|name| new.label(name) == old.label(name))
 }
 
 /// Returns the services that `line` names, with those that they depend on.

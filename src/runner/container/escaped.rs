@@ -6,7 +6,8 @@ use quorate_supervisor::delegation_watch::EscapedWork;
 use quorate_system::containers;
 use quorate_system::thread::spawn;
 
-use super::engine::{Engine, Patience};
+use super::client::Patience;
+use super::engine::Engine;
 
 /// Stops the containers that have the image of `work`, and have started after its client.
 pub fn end_escaped(work: &EscapedWork) -> Result<(), String> {

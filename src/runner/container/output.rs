@@ -8,7 +8,8 @@ use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 
-use super::engine::{Client, Engine, Patience};
+use super::client::{Client, Patience};
+use super::engine::Engine;
 use crate::helper;
 
 /// The first pause before a client that has exited is replaced. Each pause is twice as long, because
@@ -22,7 +23,7 @@ const LINE_BYTES_MAX: u64 = 16 << 10;
 #[derive(Debug)]
 pub(super) struct ContainerOutput {
     id: String,
-    /// What precedes each line, if the step has several containers.
+    /// What precedes each line, if the container belongs to a Compose project.
     prefix: Option<String>,
     pub(super) client: Option<Client>,
     /// The thread that adds `prefix`.
@@ -43,8 +44,8 @@ impl ContainerOutput {
     }
 
     /// Prints the output of the container `id` from the time `since` on.
-    pub(super) fn of_log(engine: &Engine, id: &str, prefix: Option<String>, since: &str) -> Self {
-        let mut output = Self::new(id, prefix);
+    pub(super) fn of_log(engine: &Engine, id: &str, prefix: String, since: &str) -> Self {
+        let mut output = Self::new(id, Some(prefix));
         output.gap = Some((since.to_owned(), Deadline::now()));
         output.keep_up(engine);
         output

@@ -6,8 +6,9 @@ use std::time::Duration;
 use quorate_settings::container_line::{ContainerLine, ContainerWork};
 use quorate_settings::masks;
 
+use super::client::Patience;
 use super::compose::Project;
-use super::engine::{Container, Engine, Patience};
+use super::engine::{Container, Engine};
 use super::single::Single;
 
 /// The containers that a line asks for, and the engine that runs them.
@@ -99,13 +100,6 @@ impl Workload<'_> {
         match self {
             Self::Single(single) => single.create(patience),
             Self::Project(project) => project.create(patience),
-        }
-    }
-
-    pub(super) fn conduct_of(&self, container: &Container) -> Conduct {
-        match self {
-            Self::Single(single) => single.conduct(),
-            Self::Project(project) => project.conduct_of(container),
         }
     }
 }

@@ -6,29 +6,31 @@
 //! and the `stop` of the step deals with whatever is left.
 
 mod member;
+mod project;
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
-use quorate_protocol::runner::definition::{PLANNED_EXIT_AFTER, START_TIMEOUT};
+use quorate_protocol::runner::definition::START_TIMEOUT;
 use quorate_protocol::runner::program::StopSignal;
 use quorate_settings::duration;
 use quorate_supervisor::exec;
 use quorate_supervisor::proxy::{ProxyReport, SupervisorLink};
 use quorate_supervisor::signals::SignalFlags;
+use quorate_system::containers;
 use quorate_system::poll::{Deadline, Interest, wait_for_first};
-use quorate_system::{clock, containers};
 use signal_hook::consts::signal::{
     SIGABRT, SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTTIN, SIGTTOU, SIGUSR1, SIGUSR2,
     SIGWINCH,
 };
 
 use self::member::Member;
-use super::compose::Project;
-use super::engine::{Container, Engine, Patience, ids_of};
+use self::project::RunningProject;
+use super::client::Patience;
+use super::engine::{Container, Engine, ids_of};
 use super::ledger::{Certainty, Ledger};
-use super::output::{self, ContainerOutput};
-use super::plan::{Workload, without_secrets};
+use super::output::ContainerOutput;
+use super::plan::{Plan, Workload, without_secrets};
 use crate::{helper, program};
 
 /// The task of the helper.
@@ -74,23 +76,16 @@ fn run_containers(user: &str, command: &[String], link: &SupervisorLink) -> Resu
         members: Vec::new(),
         stop_order: None,
         is_settled: true,
+        project: None,
+        disposable: Vec::new(),
     };
-
-    let start = Patience { interruption: Some(link.as_fd()), ..Patience::of(START_TIMEOUT) };
-    let mut disposable = Vec::new();
-    let outcome = plan.workload(start).and_then(|workload| {
-        let created = workload.create(start)?;
-        if matches!(&workload, Workload::Single(single) if single.is_disposable()) {
-            disposable = ids_of(&created);
-        }
-        proxy.start(&workload, &created, start)?;
-        proxy.supervise()
-    });
+    let outcome = proxy.start(&plan).and_then(|()| proxy.supervise());
 
     // An order to stop also interrupts whatever waits for the engine, which is then no failure.
     let is_ordered = proxy.is_ordered_to_stop();
+    proxy.take_last_additions();
     proxy.stop_all()?;
-    proxy.tidy_up(&disposable)?;
+    proxy.tidy_up()?;
     if is_ordered { Ok(0) } else { outcome }
 }
 
@@ -104,6 +99,10 @@ struct Proxy<'a> {
     stop_order: Option<StopSignal>,
     /// Whether the engine has answered every request to start a container.
     is_settled: bool,
+    /// `None` for a line with `run`, and until a project has started.
+    project: Option<RunningProject<'a>>,
+    /// The containers that are removed at the end.
+    disposable: Vec<String>,
 }
 
 impl<'a> Proxy<'a> {
@@ -117,30 +116,28 @@ impl<'a> Proxy<'a> {
         Patience { interruption: Some(self.link.as_fd()), ..Patience::usual() }
     }
 
-    fn start(
-        &mut self,
-        workload: &Workload<'_>,
-        created: &[Container],
-        patience: Patience<'_>,
-    ) -> Result<(), String> {
+    /// Creates and starts the containers of `plan`.
+    fn start(&mut self, plan: &'a Plan) -> Result<(), String> {
+        let patience = Patience { deadline: Deadline::after(START_TIMEOUT), ..self.patience() };
+        let workload = plan.workload(patience)?;
+        let created = workload.create(patience)?;
         let Some(first) = created.first() else {
             return Err("the line starts no container".to_owned());
         };
+        if matches!(&workload, Workload::Single(single) if single.is_disposable()) {
+            self.disposable = ids_of(&created);
+        }
         if self.is_ordered_to_stop() {
             return Ok(());
         }
 
-        self.ledger.enter(self.engine, &ids_of(created))?;
-        self.is_settled = false;
+        self.unsettle(&ids_of(&created))?;
         match workload {
-            Workload::Single(_) => {
+            Workload::Single(single) => {
                 let (container, output) = self.start_attached(first, patience)?;
-                let conduct = workload.conduct_of(&container);
-                self.members.push(Member::new(self.engine, container, conduct, output)?);
+                self.members.push(Member::new(self.engine, container, single.conduct(), output)?);
             }
-            Workload::Project(project) => {
-                self.start_project(workload, project, created, patience)?
-            }
+            Workload::Project(project) => self.start_project(project, patience)?,
         }
         self.settle()
     }
@@ -152,7 +149,7 @@ impl<'a> Proxy<'a> {
         patience: Patience<'_>,
     ) -> Result<(Container, ContainerOutput), String> {
         let ids = std::slice::from_ref(&container.id);
-        let mut output = ContainerOutput::of_start(self.engine, &container.id)?;
+        let output = ContainerOutput::of_start(self.engine, &container.id)?;
         let is_visible = self.engine.is_visible();
         loop {
             let pause = patience.at_most(POLL_EVERY);
@@ -169,62 +166,24 @@ impl<'a> Proxy<'a> {
 
             let current =
                 self.engine.inspect(ids, patience)?.pop().ok_or("the container is gone")?;
-            let is_new = current.state.started_at != container.state.started_at;
-            if current.is_running() && is_new
-                || has_exited && is_new && current.state.error.is_empty()
-            {
+            let has_begun = current.state.started_at != container.state.started_at;
+            let error = &current.state.error;
+            let has_run = has_exited && error.is_empty();
+            if has_begun && (current.is_running() || has_run) {
                 return Ok((current, output));
             }
             if has_exited {
-                output.client = None;
-                let why = Some(current.state.error).filter(|why| !why.is_empty());
-                let why = why.unwrap_or_else(|| "see the log of this node".to_owned());
+                let why = if error.is_empty() { "see the log of this node" } else { error };
                 return Err(format!("the container did not start: {why}"));
             }
         }
     }
 
-    fn start_project(
-        &mut self,
-        workload: &Workload<'_>,
-        project: &Project<'_>,
-        created: &[Container],
-        patience: Patience<'_>,
-    ) -> Result<(), String> {
-        let since = output::timestamp();
-        let call = self.engine.begin(&project.start_command())?;
-
-        // A migration may take longer than a start may. The step then counts as started, as a program
-        // does that is still busy with itself, and its checks decide.
-        if !patience.awaits(&call.client) && !self.is_ordered_to_stop() {
-            if !project.existing(self.patience())?.iter().any(Container::is_running) {
-                return Err(format!("no container started within {START_TIMEOUT:?}"));
-            }
-            self.report_running()?;
-        }
-        let outcome = match self.is_ordered_to_stop() {
-            true => Err("the start was interrupted".to_owned()),
-            false => {
-                call.finish(Patience { deadline: Deadline::after(duration::LONGEST), ..patience })
-            }
-        };
-
-        // Also after a failure, the output is needed, and what runs has to stop in order.
-        let patience = if outcome.is_ok() { self.patience() } else { Patience::of(TIDY_WITHIN) };
-        let found = project.existing(patience)?;
-        if found.iter().any(|it| created.iter().all(|known| known.id != it.id)) {
-            self.ledger.enter(self.engine, &ids_of(&found))?;
-            self.engine.disarm(&found, patience)?;
-        }
-
-        let has_several = found.len() > 1;
-        for container in found {
-            let prefix = has_several.then(|| format!("{} | ", container.name()));
-            let output = ContainerOutput::of_log(self.engine, &container.id, prefix, &since);
-            let conduct = workload.conduct_of(&container);
-            self.members.push(Member::new(self.engine, container, conduct, output)?);
-        }
-        outcome.map(drop)
+    /// Notes that the containers `ids` may be starting.
+    fn unsettle(&mut self, ids: &[String]) -> Result<(), String> {
+        self.ledger.enter(self.engine, ids)?;
+        self.is_settled = false;
+        Ok(())
     }
 
     /// Notes that no start is under way, and gives the supervisor the processes to kill.
@@ -247,14 +206,20 @@ impl<'a> Proxy<'a> {
     fn supervise(&mut self) -> Result<u8, String> {
         while !self.is_ordered_to_stop() {
             if let Some(at) = self.members.iter().position(Member::has_ended) {
-                if let Some(code) = self.handle_end(at)? {
-                    return Ok(code);
+                if self.project.is_none() {
+                    return self.exit_code(at);
                 }
-                continue;
+                match self.handle_end_in_project(at)? {
+                    Some(code) => return Ok(code),
+                    None => continue,
+                }
             }
 
+            let next_look = self.look_for_additions();
             let engine = self.engine;
-            let due = self.members.iter_mut().filter_map(|it| it.output.keep_up(engine)).min();
+            let gaps = self.members.iter_mut().filter_map(|it| it.output.keep_up(engine));
+            let due = gaps.chain(next_look).min();
+
             let ends = self.members.iter().filter_map(Member::end_fd);
             let outputs = self.members.iter().filter_map(|it| it.output.client.as_ref());
             self.wait(ends.chain(outputs.map(AsFd::as_fd)).collect(), due);
@@ -262,43 +227,9 @@ impl<'a> Proxy<'a> {
         Ok(0)
     }
 
-    /// Applies the rules for programs to the member `at`, which has ended. Returns the exit code of
-    /// the step if the step ends too.
-    fn handle_end(&mut self, at: usize) -> Result<Option<u8>, String> {
-        let patience = self.patience();
-        let code = self.members[at].exit_code(self.engine, patience.at_most(EXIT_CODE_WITHIN))?;
-        if self.members.len() == 1 && self.members[at].conduct.service.is_empty() {
-            return Ok(Some(code));
-        }
-
-        let member = &self.members[at];
-        let name = member.container.name();
-        if code == 0 && member.conduct.may_finish {
-            self.members.remove(at).output.finish(patience);
-            return Ok(self.members.is_empty().then_some(0));
-        }
-        let is_planned = code == 0 && clock::now().held_since(member.started) >= PLANNED_EXIT_AFTER;
-        if !is_planned || self.members.len() == 1 {
-            helper::print("quorate", &format!("the container {name} has exited with code {code}"));
-            return Ok(Some(code));
-        }
-
-        // As after the planned exit of one step, the others keep running (R295).
-        helper::print("quorate", &format!("{name} exited with code 0; starting it again"));
-        let Member { container, conduct, output, .. } = self.members.remove(at);
-        output.finish(patience);
-        self.ledger.mark(Certainty::AskEngine)?;
-        self.is_settled = false;
-
-        let since = output::timestamp();
-        let ids = std::slice::from_ref(&container.id);
-        self.engine.apply(&["start"], ids, patience)?;
-        for container in self.engine.inspect(ids, patience)? {
-            let prefix = Some(format!("{} | ", container.name()));
-            let output = ContainerOutput::of_log(self.engine, &container.id, prefix, &since);
-            self.members.push(Member::new(self.engine, container, conduct.clone(), output)?);
-        }
-        self.settle().map(|()| None)
+    /// Returns the exit code of the member `at`, which has ended.
+    fn exit_code(&self, at: usize) -> Result<u8, String> {
+        self.members[at].exit_code(self.engine, self.patience().at_most(EXIT_CODE_WITHIN))
     }
 
     /// Stops the running containers, each after those that depend on it.
@@ -349,9 +280,9 @@ impl<'a> Proxy<'a> {
         }
     }
 
-    /// Lets the engine finish with the containers that have ended, and removes those in `disposable`.
+    /// Lets the engine finish with the containers that have ended, and applies `--rm`.
     /// What is not done in time is left to the `stop` of the step, and to the next start.
-    fn tidy_up(&mut self, disposable: &[String]) -> Result<(), String> {
+    fn tidy_up(&mut self) -> Result<(), String> {
         let patience = Patience::of(TIDY_WITHIN);
         let mut is_stopped = self.is_settled;
         for member in self.members.drain(..) {
@@ -361,8 +292,10 @@ impl<'a> Proxy<'a> {
             self.ledger.mark(Certainty::Stopped)?;
         }
 
-        // These are the effects of `--rm`, which quorate applies after it has read the exit code.
-        if let Err(why) = self.engine.apply(&["rm", "--force", "--volumes"], disposable, patience) {
+        // With `--rm` of its own, the engine would remove a container before its exit code is read.
+        if let Err(why) =
+            self.engine.apply(&["rm", "--force", "--volumes"], &self.disposable, patience)
+        {
             helper::print("quorate", &format!("the next start removes the container: {why}"));
         }
         Ok(())

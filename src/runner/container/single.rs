@@ -10,7 +10,8 @@ use std::time::Duration;
 use quorate_settings::container_line::{RunLine, digest_of};
 use quorate_wire::environment;
 
-use super::engine::{Container, Engine, Patience};
+use super::client::Patience;
+use super::engine::{Container, Engine};
 use super::plan::{Conduct, NeededImage};
 use crate::helper;
 use crate::program::DIRECTORY;
@@ -105,6 +106,12 @@ impl<'a> Single<'a> {
             }
         }
         if let Some(container) = kept {
+            // Another step with the same name may have set it aside.
+            if let Some(name) = self.line.options.last("--name")
+                && name != container.name()
+            {
+                self.engine.ask(&["rename", &container.id, name], patience)?;
+            }
             return Ok(vec![container]);
         }
 

@@ -13,7 +13,8 @@ use quorate_system::{clock, containers};
 use rustix::process::Signal;
 
 use super::LEDGERS;
-use super::engine::{Engine, Patience, ids_of};
+use super::client::Patience;
+use super::engine::{Engine, ids_of};
 use super::ledger::{Certainty, Ledger, LedgerEntry};
 
 /// The task of the helper.

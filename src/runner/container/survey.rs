@@ -19,7 +19,8 @@ use quorate_wire::environment;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::engine::{Call, Container, Engine, Patience, ids_of};
+use super::client::{Call, Patience};
+use super::engine::{Container, Engine, ids_of};
 use super::plan::{NeededImage, Plan, without_secrets};
 use super::{LEDGERS, enter, helper_command, open_ledger};
 use crate::program;

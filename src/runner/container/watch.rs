@@ -4,7 +4,6 @@
 //! Each question to the engine starts several processes. As for a unit, it is therefore repeated only
 //! when its *traces* have changed, which the runner can read itself.
 
-use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
@@ -23,7 +22,7 @@ use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::environment;
 
-use super::engine::Patience;
+use super::client::Patience;
 use super::survey::{ContainerStep, Readiness, lacks};
 use crate::examination::{may_be_on_volume, may_mount_volume};
 use crate::launcher::Launcher;
@@ -35,7 +34,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(3);
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// The interval at which a question is repeated that has failed, or that has no traces.
 const ASK_EVERY: Duration = Duration::from_secs(15);
-/// The same, if there is hardly anything that the question could find.
+/// The same while Docker does not answer, in case its socket has moved.
 const ASK_RARELY: Duration = Duration::from_secs(300);
 /// The pauses between attempts to fetch an image. Registries limit the rate of pulls.
 const FETCH_PAUSES: Backoff = Backoff::from_secs(15, 300);
@@ -226,9 +225,7 @@ fn status_line(socket: &Path, path: &str) -> io::Result<String> {
 pub(crate) struct StrayContainers {
     step: ContainerStep,
     scan: MonitorScan,
-    /// The monitors of the machine before the last question.
-    monitors: Option<BTreeSet<i32>>,
-    /// When to ask again although the monitors are the same.
+    /// When to ask although no container has started.
     next_question: Option<Deadline>,
     state: StepState,
 }
@@ -236,30 +233,18 @@ pub(crate) struct StrayContainers {
 impl StrayContainers {
     pub(crate) fn new(step: ContainerStep) -> Self {
         let scan = MonitorScan::default();
-        Self { step, scan, monitors: None, next_question: None, state: StepState::Unknown }
+        Self { step, scan, next_question: Some(Deadline::now()), state: StepState::Unknown }
     }
 
     /// Returns whether a container of the step runs.
     pub(crate) fn look(&mut self) -> StepState {
-        let monitors = self.scan.monitors().ok();
-        let is_new = match (&monitors, &self.monitors) {
-            (Some(now), Some(before)) => !now.is_subset(before),
-            (_, _) => true,
-        };
-        if !is_new && !self.next_question.is_some_and(Deadline::has_passed) {
+        if !self.scan.has_news() && !self.next_question.is_some_and(Deadline::has_passed) {
             return self.state;
         }
 
-        // A monitor exists before its engine calls the container running, so each new one is asked
-        // about twice.
         let answer = self.step.strays();
-        let has_monitors = monitors.as_ref().is_none_or(|it| !it.is_empty());
-        self.next_question = match &answer {
-            Ok(strays) if !strays.is_visible => Some(Deadline::after(ASK_EVERY)),
-            Ok(_) => (is_new && has_monitors).then(Deadline::now),
-            Err(_) => Some(Deadline::after(if has_monitors { ASK_EVERY } else { ASK_RARELY })),
-        };
-        self.monitors = monitors;
+        let is_conclusive = answer.as_ref().is_ok_and(|strays| strays.is_visible);
+        self.next_question = (!is_conclusive).then(|| Deadline::after(ASK_EVERY));
         self.state = match answer {
             Ok(strays) if strays.are_running => StepState::Running,
             Ok(_) => StepState::Stopped,

@@ -85,14 +85,15 @@ impl ShellScript {
         self.0.iter().map(Vec::as_slice)
     }
 
-    /// Returns the command that is certain to be the whole work of the script: its only command, or
-    /// its only `exec` of a program if that comes last.
+    /// Returns the command that is certain to be the whole work of the script: its only command but `cd`
+    /// and `set`, or its only `exec` of a program if that comes last.
     pub(super) fn whole_work(&self) -> Option<&[String]> {
         let is_exec = |words: &Vec<String>| {
             words[0] == "exec" && words.get(1).is_some_and(|it| !it.contains(['<', '>']))
         };
         let (last, earlier) = self.0.split_last()?;
-        let is_certain = earlier.is_empty() || (is_exec(last) && !earlier.iter().any(is_exec));
+        let is_only = earlier.iter().all(|words| is_among(&words[0], "cd set"));
+        let is_certain = is_only || (is_exec(last) && !earlier.iter().any(is_exec));
         is_certain.then_some(last)
     }
 

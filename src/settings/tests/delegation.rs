@@ -120,6 +120,7 @@ fn a_shell_that_ends_up_as_such_a_command_is_refused_too() {
     for line in [
         "sh -c 'docker run -e A=$A shop'",
         "bash -ec 'cd /srv && exec docker compose up 2>&1'",
+        "sh -c 'cd /srv && docker compose up'",
         "su shop -c 'docker run shop'",
         "sudo sh -c 'exec systemctl start shop'",
     ] {

@@ -11,7 +11,8 @@ use quorate_system::{clock, containers};
 use rustix::process::Signal;
 use signal_hook::low_level::signal_name;
 
-use crate::container::engine::{Call, Container, Engine, Patience};
+use crate::container::client::{Call, Patience};
+use crate::container::engine::{Container, Engine};
 use crate::container::output::ContainerOutput;
 use crate::container::plan::Conduct;
 

@@ -197,6 +197,28 @@ def changed_file(site: Site) -> None:
     faults.transfer(site)
 
 
+@only(engine="docker", line="compose", debian="trixie")
+def deploy_by_hand(site: Site) -> None:
+    """Somebody changes one service and adds another, and types `up -d` on the master."""
+    former = site.master
+    import_nap(site)
+    nap = f"  nap: {{image: localhost/nap, restart: always, network_mode: host, command: [/{NAP}, sleep, 1d]}}\n"
+    write(former, PROJECT, COMPOSE.replace("[QUORATE_NODE]", "[QUORATE_NODE, CHANGED=1]") + nap)
+    failures = events(former).count("service-failed")
+    with site.new_run():
+        former.do(f"cd /srv/shop; {site.setup.usual_line} 2>&1")
+
+    policies = "inspect -f {{.HostConfig.RestartPolicy.Name}} $(docker ps -q)"
+    until("both have lost their policy", lambda: site.engine(former, policies).split() == ["no", "no"], pause=0.2)
+    until("both are members", lambda: former.ask("service show shop").count("busybox_") >= 2, pause=0.2)
+    expect("failures", events(former).count("service-failed"), failures)
+
+    with site.frozen(former):
+        faults.cut_cable(site)
+        expect("the added container after the lease", processes(former, NAP), [])
+    write(former, PROJECT, COMPOSE)
+
+
 def import_nap(site: Site) -> None:
     for host in site.hosts:
         host.do(f"cp /usr/bin/busybox /srv/{NAP}; tar -C /srv -c {NAP} | {site.setup.client} import - localhost/nap 2>&1")
@@ -208,7 +230,7 @@ def scripts(site: Site) -> None:
     import_nap(site)
     texts = {
         "replaced": f"cd /\nexec docker {NAP_LINE} 1d",
-        "waiting": f"cd /\ndocker {NAP_LINE} 1d",
+        "waiting": f"echo starting\ndocker {NAP_LINE} 1d",
         "tasks": f"while :; do\n  docker {NAP_LINE} 13\n  echo >>/shared/tasks\ndone",
     }
     for name, text in texts.items():
@@ -324,6 +346,7 @@ ALL: list[Case] = [
     bad_image,
     dependencies,
     changed_file,
+    deploy_by_hand,
     scripts,
     pasted_step,
     without_root,
