@@ -10,11 +10,12 @@ use std::time::Duration;
 use quorate_system::pidfd::PidFd;
 use quorate_system::thread::spawn;
 use quorate_system::{clock, containers};
+use quorate_wire::environment;
 use rustix::process::Signal;
 
 use super::LEDGERS;
 use super::client::Patience;
-use super::engine::{Engine, ids_of};
+use super::engine::{Container, Engine, ids_of};
 use super::ledger::{Certainty, Ledger, LedgerEntry};
 
 /// The task of the helper.
@@ -60,11 +61,19 @@ pub(super) fn stop(ledger: &Ledger) -> Result<(), String> {
     }
     let Some((certainty, entry)) = ledger.read()? else { return Ok(()) };
 
-    if certainty == Certainty::AskEngine || !has_killed_all(&entry.ids) || entry.engine.is_podman()
-    {
+    let are_dead = certainty == Certainty::SeeProcesses && has_killed_all(&entry.ids);
+    if are_dead && entry.engine.is_podman() && is_forced() {
+        // The deadline could interrupt Podman, so its cleanup is left to the next start.
+        return Ok(());
+    }
+    if !are_dead || entry.engine.is_podman() {
         stop_through_engine(&entry, certainty)?;
     }
     ledger.mark(Certainty::Stopped)
+}
+
+fn is_forced() -> bool {
+    std::env::var_os(environment::STOP).is_some_and(|stop| stop == "lost")
 }
 
 fn stop_through_engine(entry: &LedgerEntry, certainty: Certainty) -> Result<(), String> {
@@ -105,11 +114,17 @@ fn end_all(engine: &Engine, ids: &[String]) -> Result<(), String> {
     let found = engine.find(&filters, patience)?;
     engine.end(found.iter(), "0", patience)?;
 
-    // A conmon that has been killed has not removed the forwarding rules.
-    if engine.is_podman() {
-        engine.apply(&["container", "cleanup"], &ids_of(&found), patience)?;
+    if !engine.is_podman() {
+        return Ok(());
     }
-    Ok(())
+
+    // If conmon is dead and a `stop` has been interrupted, Podman 4.3 calls the container "stopping"
+    // until it is removed.
+    let (stuck, stopped): (Vec<_>, Vec<_>) =
+        engine.find(&filters, patience)?.into_iter().partition(Container::is_running);
+    engine.apply(&["rm", "--force", "--time=0"], &ids_of(&stuck), patience)?;
+    // A conmon that has been killed has not removed the forwarding rules.
+    engine.apply(&["container", "cleanup"], &ids_of(&stopped), patience)
 }
 
 /// Kills the processes of the containers `ids`, and returns whether they have died.
