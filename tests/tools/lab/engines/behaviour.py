@@ -144,7 +144,7 @@ def bad_image(site: Site) -> None:
     site.import_image(former)
 
 
-@only(line="compose")
+@only(engine="docker", line="compose")
 def dependencies(site: Site) -> None:
     """A migration precedes the worker and a database outlasts it. A worker that exits as planned restarts alone."""
     shared = "image: localhost/shop, network_mode: host, volumes: ['/shared:/shared']"
@@ -181,7 +181,7 @@ def dependencies(site: Site) -> None:
     site.master.ask("service start shop")
 
 
-@only(line="compose")
+@only(engine="docker", line="compose")
 def changed_file(site: Site) -> None:
     """A stop does not depend on the Compose file."""
     former = site.master
