@@ -11,12 +11,13 @@ use super::source::{program_files, root};
 
 /// Hyphenated words in the documentation that look like diagnostic codes, but are not. Most are
 /// names from other programs.
-const OTHER_WORDS: [&str; 22] = [
+const OTHER_WORDS: [&str; 24] = [
     "agent-check",
     "bind-dynamic",
     "bind-interfaces",
     "ca-certificates",
     "corosync-quorumtool",
+    "docker-compose",
     "floating-ip",
     "listen-address",
     "lowest-id",
@@ -25,6 +26,7 @@ const OTHER_WORDS: [&str; 22] = [
     "min-replicas-to-write",
     "my-app",
     "no-resolv",
+    "podman-compose",
     "quorate-postgres",
     "rc-service",
     "resource-stickiness",
@@ -32,8 +34,8 @@ const OTHER_WORDS: [&str; 22] = [
     "supervise-daemon",
     "systemd-run",
     "todc-utils",
-    "x-goog-if-generation-match",
     "x-cluster",
+    "x-goog-if-generation-match",
 ];
 
 /// The phrases that mark the following number as an exit code.

@@ -73,7 +73,7 @@ fn docker_run_is_refused_as_a_program_but_not_as_a_job() {
     let cmd = [docker.to_str().unwrap(), "run", "shop"];
 
     for flags in [&[][..], &["--restart"], &["--while", "backup"]] {
-        fixture.run("alpha", flags, &cmd).refused(126, &["`docker run` hands", "service add"]);
+        fixture.run("alpha", flags, &cmd).refused(126, &["`docker run` hands", "serve --"]);
     }
     assert_eq!(fixture.run("alpha", &ONE_SLOT, &cmd).printed(), "ran\n");
 }

@@ -207,7 +207,7 @@ fn a_mistake_in_the_command_line_is_refused_before_a_cluster_is_founded() {
     refused(&["stop=1m", "--"], 2, &["nothing follows `--`"]);
     refused(&["--"], 2, &["nothing follows `--`", "leave out the `--`"]);
     refused(&["address=", "--", "true"], 2, &["a value is missing in `address=`"]);
-    refused(&["--", "env", "docker", "run", "shop"], 78, &["`docker run` hands", "service add"]);
+    refused(&["--", "env", "docker", "run", "shop"], 78, &["`docker run` hands", "serve --"]);
     refused(&["./worker"], 2, &["a program comes after `--`"]);
 
     node.arguments = vec!["--".to_owned(), "true".to_owned()];

@@ -215,8 +215,8 @@ fn config_check_names_every_service_file_that_the_runner_would_refuse() {
     scene.define(0, "sound", "run: {command: [/bin/sleep, '600']}");
     assert!(scene.node(0).ask(&["config", "check"]).printed().contains("sound.yaml: valid"));
 
-    scene.define(0, "shop", "run: {command: [/usr/bin/docker, run, shop]}");
+    scene.define(0, "shop", "run: {command: [/usr/bin/docker, start, shop]}");
     scene.define(0, "web", "run: {command: [/usr/bin/systemctl, start, nginx]}");
-    let expected = ["shop.yaml:1", "docker run", "web.yaml:1", r#"{unit: "nginx"}"#];
+    let expected = ["shop.yaml:1", "docker start", "web.yaml:1", r#"{unit: "nginx"}"#];
     scene.node(0).ask(&["config", "check"]).refused(78, &expected);
 }
