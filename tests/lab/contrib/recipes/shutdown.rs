@@ -1,5 +1,5 @@
-//! Tests that the daemon tells a shutdown of its machine from its own exit (R309). The recipe for
-//! Docker Compose has the case of systemd, with a second machine.
+//! Tests that the daemon tells a shutdown of its machine from its own exit (R309). The test of
+//! containers has the case of systemd, with a second machine.
 
 use std::fs;
 
