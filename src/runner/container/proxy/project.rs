@@ -52,8 +52,10 @@ impl<'a> Proxy<'a> {
             }
             self.report_running()?;
         }
-        let outcome =
-            call.finish(Patience { deadline: Deadline::after(duration::LONGEST), ..patience });
+
+        // An order that has been taken would not interrupt the wait any more.
+        let wait = if self.is_ordered_to_stop() { Duration::ZERO } else { duration::LONGEST };
+        let outcome = call.finish(Patience { deadline: Deadline::after(wait), ..patience });
 
         // Also after a failure, the output is needed, and what runs has to stop in order.
         let patience = if outcome.is_ok() { self.patience() } else { Patience::of(TIDY_WITHIN) };
