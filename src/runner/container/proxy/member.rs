@@ -107,7 +107,8 @@ impl Member {
     ) -> Result<Option<Deadline>, String> {
         let (name, kill_at) = match self.stop {
             StopProgress::NotAsked => {
-                let of_image = self.container.stop_signal().filter(|_| signal == StopSignal::Term);
+                let of_image =
+                    if signal == StopSignal::Term { self.container.stop_signal() } else { None };
                 let name = of_image.unwrap_or_else(|| signal.name().to_owned());
                 (name, self.conduct.stop_within.map(Deadline::after))
             }

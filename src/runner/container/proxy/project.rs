@@ -124,7 +124,7 @@ impl<'a> Proxy<'a> {
 
     /// Returns whether somebody has replaced the member `at`, and waits until the replacement is a
     /// member. Compose creates it before it stops the old container (`recreateContainer` in its
-    /// pkg/compose/convergence.go).
+    /// pkg/compose/convergence.go). Compose 1 and the first releases of 2 do not, so there it fails.
     fn awaits_replacement(&mut self, at: usize) -> bool {
         let service = self.members[at].conduct.service.clone();
         let old = self.members[at].container.clone();

@@ -31,7 +31,8 @@ fn a_follower_is_ready_only_with_engine_and_image_and_runs_no_container() {
 /// R318
 #[test]
 fn compose_keeps_its_order_whatever_has_become_of_its_file() {
-    play("--line=compose", "dependencies changed_file deploy_by_hand files_and_volumes reboot");
+    let order = "dependencies stop_during_a_migration changed_file";
+    play("--line=compose", &format!("{order} deploy_by_hand files_and_volumes reboot"));
 }
 
 /// R318

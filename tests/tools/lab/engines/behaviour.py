@@ -66,6 +66,10 @@ def files_and_volumes(site: Site) -> None:
     site.in_container("touch /kept /data/kept")
     volumes = set(site.engine(site.master, "volume ls --quiet").split())
     expect("an unchanged container keeps its files", "kept" in restart(), True)
+    if site.setup.line == "run":
+        site.engine(site.master, "rename shop shop-aside")
+        expect("a container that was set aside keeps its files", "kept" in restart(), True)
+        expect("its name", site.engine(site.master, "ps --format {{.Names}}").strip(), "shop")
     policy = site.engine(site.master, f"inspect -f {{{{.HostConfig.RestartPolicy.Name}}}} {site.container(site.master)}")
     expect("the restart policy", policy.strip() or "no", "no")
 
@@ -179,6 +183,27 @@ def dependencies(site: Site) -> None:
     until("the database has stopped", lambda: order.read_text() == "database-stopped\n")
     write(site.master, PROJECT, COMPOSE)
     site.master.ask("service start shop")
+
+
+@only(engine="docker", line="compose")
+def stop_during_a_migration(site: Site) -> None:
+    """Compose waits for the migration, and the stop waits neither for Compose nor for its time of an hour."""
+    import_nap(site)
+    more = f"""    depends_on: {{migration: {{condition: service_completed_successfully}}}}
+  migration: {{image: localhost/nap, network_mode: host, stop_signal: SIGKILL, command: [/{NAP}, sleep, 1d]}}
+"""
+    site.define(site.setup.usual_line, keys="stop: 1h\n")
+    site.master.ask("service stop shop")
+    write(site.master, PROJECT, COMPOSE + more)
+    site.master.do("quorate service start shop >/dev/null 2>&1 &")
+    until("the migration runs", lambda: processes(site.master, NAP), pause=0.2)
+
+    site.master.do("quorate service stop shop >/dev/null 2>&1 &")
+    until("the migration has ended", lambda: not processes(site.master, NAP), pause=0.2)
+    write(site.master, PROJECT, COMPOSE)
+    with site.new_run():
+        site.master.ask("service start shop")
+    site.define(site.setup.usual_line)
 
 
 @only(engine="docker", line="compose")
@@ -345,6 +370,7 @@ ALL: list[Case] = [
     fetched_image,
     bad_image,
     dependencies,
+    stop_during_a_migration,
     changed_file,
     deploy_by_hand,
     scripts,
