@@ -69,6 +69,7 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
             program("etc/sv/quorate/run", include_str!("../embedded/runit/run")),
             program("etc/sv/quorate/finish", include_str!("../embedded/runit/finish")),
             program("etc/sv/quorate/check", include_str!("../embedded/runit/check")),
+            program("etc/sv/quorate/control/h", include_str!("../embedded/runit/control/h")),
             program("etc/sv/quorate/control/t", include_str!("../embedded/runit/control/t")),
             program("etc/sv/quorate/log/run", include_str!("../embedded/runit/log/run")),
             settings("etc/sv/quorate/conf", include_str!("../embedded/runit/conf")),

@@ -182,6 +182,7 @@ static COMMANDS: &[CommandSpec] = &[
     program::MAN,
     program::COMPLETE,
     init_environment::INIT_ENVIRONMENT,
+    services::START_RUNNER,
     run::KEEPER,
     hook::GUARD,
     run::LAUNCH,

@@ -10,13 +10,14 @@ use crate::support::polling::eventually;
 
 /// Every file that `init-files` writes, as (argument of the command, installed path, mode, source
 /// path below contrib).
-const FILES: [(&str, &str, u32, &str); 16] = [
+const FILES: [(&str, &str, u32, &str); 17] = [
     ("openrc", "etc/init.d/quorate", 0o755, "openrc/quorate"),
     ("openrc", "etc/conf.d/quorate", 0o644, "openrc/quorate.confd"),
     ("openrc", "etc/logrotate.d/quorate", 0o644, "openrc/logrotate"),
     ("runit", "etc/sv/quorate/run", 0o755, "runit/run"),
     ("runit", "etc/sv/quorate/finish", 0o755, "runit/finish"),
     ("runit", "etc/sv/quorate/check", 0o755, "runit/check"),
+    ("runit", "etc/sv/quorate/control/h", 0o755, "runit/control/h"),
     ("runit", "etc/sv/quorate/control/t", 0o755, "runit/control/t"),
     ("runit", "etc/sv/quorate/log/run", 0o755, "runit/log/run"),
     ("runit", "etc/sv/quorate/conf", 0o644, "runit/conf"),

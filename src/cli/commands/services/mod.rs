@@ -232,6 +232,14 @@ pub(super) const RUNNER: CommandSpec = CommandSpec {
     })
 };
 
+/// The internal command with which OpenRC and runit start the service runner at a reload.
+pub(super) const START_RUNNER: CommandSpec = CommandSpec {
+    access: Access::Local,
+    ..spec("start-service-runner", Internal, "start the service runner if it is needed", |_| {
+        action(rollout::start_runner_for_files)
+    })
+};
+
 /// The internal command with which the service runner runs one step of a service.
 pub(super) const STEP: CommandSpec = CommandSpec {
     operand: Operand::Trailing("WORD"),

@@ -7,8 +7,10 @@
 //! 3. The operator runs `quorate service pull` on the other nodes (`advise_pull`, `missing_pull`).
 
 use quorate_client::client::{self, ANSWER_LIMIT, ClientError};
-use quorate_settings::names;
+use quorate_client::input::cannot_read;
+use quorate_runner::files;
 use quorate_settings::paths::Paths;
+use quorate_settings::{names, service};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::init::Init;
 use quorate_wire::control::{Request, StatusReport};
@@ -17,7 +19,7 @@ use quorate_wire::services::{ServiceProblem, ServiceReport, ServiceRequest};
 use super::{REQUEST_TIMEOUT, find};
 use crate::daemon_init;
 use crate::init_service::{self, InitService};
-use crate::terminal::console::Console;
+use crate::terminal::console::{Console, Outcome};
 
 /// Puts a newly written file into effect: starts the service runner if necessary, reloads the
 /// files, and prints the warnings about the service `name`.
@@ -37,6 +39,17 @@ pub(crate) fn activate(
         }
     }
     Ok(status)
+}
+
+/// Starts the service runner if this node has service files, which may have been written by hand.
+pub(super) fn start_runner_for_files(paths: &Paths, console: &mut Console<'_>) -> Outcome {
+    let directory = service::directory(&paths.config.path);
+    let names = files::names(&directory)
+        .map_err(|error| cannot_read(&directory.display().to_string(), &error))?;
+    if !names.is_empty() {
+        start_runner(paths, console);
+    }
+    Ok(Exit::Done)
 }
 
 /// Enables and starts the service runner through the init system, if this node uses that service.

@@ -205,6 +205,24 @@ fn a_service_follows_its_master_through_machines_with_three_real_inits() {
 }
 
 #[test]
+fn a_first_service_file_runs_after_a_reload_and_moves_nothing() {
+    for (index, init) in INITS.into_iter().enumerate() {
+        let Some(cluster) = InitCluster::new() else { return };
+        let machine = &cluster.machines[index];
+        cluster.move_service_to(index);
+        let term =
+            || machine.must("quorate status --json | grep -o '\"term\": *[0-9]*' | head -n 1");
+        let before = term();
+
+        machine.must("mkdir /etc/quorate/services");
+        machine.write("etc/quorate/services/mark.yaml", "run: {start: [/bin/touch, /run/mark]}\n");
+        reload(machine, init);
+        eventually("the service runs", || machine.file("run/mark").exists());
+        assert_eq!(term(), before, "{init}");
+    }
+}
+
+#[test]
 fn a_restart_under_openrc_starts_dependents_but_not_services_that_quorate_stopped() {
     let Some(machine) = Machine::alone("openrc") else { return };
     machine.must("quorate init-files openrc --root / --binary /opt/master");
