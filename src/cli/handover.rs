@@ -78,7 +78,7 @@ pub(crate) fn request_handover(
     client.send(request).map_err(failure)?;
 
     // Wait for the reply. The timeout starts again whenever the status shows that the old master is
-    // still stopping its services.
+    // still at work on the handover.
     let mut waited = Stopwatch::start();
     let mut shown_progress = None;
     while !client.has_answer(PROGRESS_EVERY).map_err(failure)?
@@ -87,7 +87,7 @@ pub(crate) fn request_handover(
         // Ignore an error from this status request. If the daemon has failed, the pending handover
         // request fails too, and its error is reported.
         let status = client::status(socket, ANSWER_LIMIT).ok();
-        let Some(progress) = status.and_then(|status| status.stopping) else { continue };
+        let Some(progress) = status.and_then(progress_of) else { continue };
         waited = Stopwatch::start();
         if shown_progress.as_ref() != Some(&progress) {
             console.note(&progress);
@@ -96,6 +96,14 @@ pub(crate) fn request_handover(
     }
 
     client.receive_as().map_err(failure)
+}
+
+/// Returns what a handover is waiting for, if `status` shows that.
+fn progress_of(status: StatusReport) -> Option<String> {
+    if status.awaits_copy {
+        return Some("waiting for the successor's copy of the data to catch up".to_owned());
+    }
+    status.stopping
 }
 
 /// Succeeds if the handover succeeded. Otherwise fails with the report's message and the matching
@@ -148,7 +156,7 @@ pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// How long to wait for the result of a handover. The timer is reset whenever the status shows that
-/// the old master is still stopping its services.
+/// the old master is still stopping its services, or waits for a copy.
 pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(60);
 
 /// How long to wait for a node to confirm that it takes part in elections again after a step-down.

@@ -387,6 +387,15 @@ rules! {
     /// A handover that nothing forces allows no lag by default. Without this rule, only a transfer
     /// is that strict (R308).
     VoluntaryMoveLosesNothing,
+    /// A move that an operator has asked for waits for a copy that is being fed. Without this rule,
+    /// it is refused while the copy is behind (R332).
+    AskedMoveAwaitsCopy,
+    /// The position of a node counts only up to the place where its data has parted from the
+    /// master's. Without this rule, all of it counts (R331).
+    ForkIsNoMerit,
+    /// A node that returns with writes which the master lacks reveals a loss. Without this rule,
+    /// only the takeover reports one (R331).
+    ForkIsLoss,
     /// When a node's data falls too far behind, the master's data position is written to disk, so
     /// that the lag is still known after a restart. Without this rule, that write is skipped (R98).
     LagSurvivesRestart,

@@ -158,6 +158,9 @@ pub struct StatusReport {
     /// While the master is stopping for a handover: a description of what it is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<String>,
+    /// Whether a handover is waiting for the successor's data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_copy: bool,
     /// Former masters whose `backup` hook has not succeeded: they may still hold a resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_undone: Vec<String>,

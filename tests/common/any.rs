@@ -19,8 +19,8 @@ use quorate_protocol::message::{
     VoteRequest, VoterDecision,
 };
 use quorate_protocol::outlook::{
-    ExitRule, KnownLoss, MasterPosition, MovedByHand, NextStep, OutageReport, Outlook,
-    PendingFailback, SampleReport, SampleState, UnhelpfulMoves,
+    ExitRule, FORKS_MAX, Fork, KnownLoss, MasterPosition, MovedByHand, NextStep, OutageReport,
+    Outlook, PendingFailback, SampleReport, SampleState, UnhelpfulMoves,
 };
 use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
@@ -241,6 +241,16 @@ impl<'a> Any<'a> {
         }
     }
 
+    fn fork(&mut self) -> Fork {
+        Fork {
+            shared: self.number(),
+            next_epoch: self.is_so().then(|| self.number()),
+            foreign: self.is_so().then(|| self.number()),
+            is_told: self.is_so(),
+            is_blind: self.is_so(),
+        }
+    }
+
     fn outlook(&mut self) -> Outlook {
         let moved = MovedByHand { term: Term(self.number()), age: self.span() };
         let failback = PendingFailback {
@@ -263,6 +273,7 @@ impl<'a> Any<'a> {
             value: self.number(),
             floor: self.is_so().then(|| self.number()),
             last_write: self.is_so().then(|| self.number()),
+            forks: (0..self.below(FORKS_MAX + 1)).map(|_| (self.name(), self.fork())).collect(),
         };
 
         Outlook {

@@ -70,6 +70,7 @@ pub fn follower() -> StatusReport {
         suspended: None,
         forced: None,
         stopping: None,
+        awaits_copy: false,
         not_undone: Vec::new(),
         awaited: Vec::new(),
         unfenced: Vec::new(),

@@ -137,6 +137,7 @@ pub fn status(view: &View, inputs: StatusInputs) -> StatusReport {
         overrides: overrides(&committed.config),
         suspended: suspension(status, unfenced.iter().chain(&not_undone)).map(Word::from),
         stopping: stopping(view),
+        awaits_copy: status.awaits_copy,
         not_undone,
         awaited,
         newcomers: inputs.newcomers,

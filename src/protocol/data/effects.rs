@@ -506,6 +506,11 @@ impl StopReason {
         matches!(self, Self::TransferAsked | Self::StepDownAsked)
     }
 
+    /// Returns whether an operator asked for this move, be it through a standby.
+    pub(crate) fn is_operator_request(&self) -> bool {
+        self.moves_by_hand() || *self == Self::Standby
+    }
+
     /// Returns whether the master gives up because one of its hooks or programs keeps failing.
     pub(crate) fn is_giving_up(&self) -> bool {
         matches!(self, Self::HookFailed | Self::ProgramFailed)

@@ -8,7 +8,7 @@
 //!
 //! Promises and leases do not depend on the outlook.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use core::fmt;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::data::encoding;
-use crate::data::fitness::{Doubt, Unfitness};
+use crate::data::fitness::{Doubt, NAMES_BYTES_MAX, Unfitness};
 use crate::data::types::{Label, Moment, NodeId, Term};
 
 /// The largest increase of the data position that counts as normal growth.
@@ -26,6 +26,12 @@ use crate::data::types::{Label, Moment, NodeId, Term};
 /// position is written to disk at once. If a restart brought back the old one, a replica with data
 /// from the old epoch could seem up to date.
 pub(crate) const GROWTH_MAX: u64 = 1 << 40;
+
+/// The number of bits below the epoch in the positions of the recipes.
+const EPOCH_SHIFT: u32 = 48;
+
+/// The most forks that a master records. They fit into the room of one list of names in a heartbeat.
+pub const FORKS_MAX: usize = 3;
 
 /// The most that the floors of the recipes for Redis and PostgreSQL let a successor lack. An operator
 /// who sets a higher `max_lag_on_failover` has asked for more tolerance, so no floor applies then.
@@ -103,6 +109,21 @@ pub struct Outlook {
     /// count on, so that it survives a change of master (R41).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failbacks: Option<UnhelpfulMoves>,
+}
+
+impl Outlook {
+    /// Leaves out the forks if the names of failing services need their room in a heartbeat.
+    pub fn make_room(&mut self) {
+        let Some(last) = self.last_master.as_mut().filter(|it| !it.forks.is_empty()) else {
+            return;
+        };
+        let Some(Unfitness::Failing { services }) = &self.unfitness else { return };
+
+        let names = services.iter().chain(&self.failed_runs);
+        if names.map(|name| name.len() + 3).sum::<usize>() > NAMES_BYTES_MAX {
+            last.forks.clear();
+        }
+    }
 }
 
 /// The active master's report on which of its services, hooks and programs are not working.
@@ -253,9 +274,45 @@ pub struct MasterPosition {
     /// and that has not been reported as a loss yet (R306).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_write: Option<u64>,
+    /// The nodes that may have writes which this master lacks (R331).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub forks: BTreeMap<NodeId, Fork>,
+}
+
+/// The place at which a node's data may have parted from the master's (R331).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Fork {
+    /// The position from which the master has continued.
+    pub shared: u64,
+    /// The master's first position in a new epoch. It has skipped all between `shared` and this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_epoch: Option<u64>,
+    /// The position at which the node is known to have writes that the master lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign: Option<u64>,
+    /// Whether the loss of those writes has been reported.
+    #[serde(default, rename = "told", skip_serializing_if = "encoding::is_false")]
+    pub is_told: bool,
+    /// Whether the master took over without ever having heard its predecessor, as after a power
+    /// failure of all nodes.
+    #[serde(default, rename = "blind", skip_serializing_if = "encoding::is_false")]
+    pub is_blind: bool,
 }
 
 impl MasterPosition {
+    /// Returns how much of the position `value` of node `id` counts in comparisons (R331).
+    pub(crate) fn credited(&self, id: &NodeId, value: u64) -> u64 {
+        let Some(fork) = self.forks.get(id) else { return value };
+
+        let hides_newer_writes = match fork.next_epoch {
+            // A position of an earlier epoch ranks below the master's writes by itself.
+            Some(epoch) => value >= epoch && fork.foreign == Some(value),
+            // Until the master has written, a node that is ahead lacks nothing.
+            None => self.value > fork.shared,
+        };
+        if hides_newer_writes { value.min(fork.shared) } else { value }
+    }
+
     /// Returns the least position of a copy that lacks none of the master's known writes.
     pub(crate) fn written(&self) -> u64 {
         self.last_write.unwrap_or(self.value)
@@ -272,16 +329,18 @@ impl MasterPosition {
     }
 }
 
-/// By how much a master's position is below the last write that it or its predecessor has reported
-/// (R306).
+/// By how much a master's position is below the last write that it or its predecessor has reported,
+/// or has begun below a node that returned later (R306).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct KnownLoss(pub u64);
 
 impl fmt::Display for KnownLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A new epoch raises the position by a huge step that stands for no data, so no number is
-        // shown.
-        let distance = if self.0 > GROWTH_MAX { "far" } else { &format!("at least {}", self.0) };
+        // A new epoch raises the position by a huge step that stands for no data. If the bits below
+        // the epoch go on counting, their difference is a lower bound.
+        let counted = self.0 % (1 << EPOCH_SHIFT);
+        let is_countable = (1..=GROWTH_MAX).contains(&counted);
+        let distance = if is_countable { &format!("at least {counted}") } else { "far" };
         write!(
             f,
             "the master is {distance} behind the last known position, and lacks any writes in between"

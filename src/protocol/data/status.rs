@@ -215,6 +215,8 @@ pub struct Status {
     /// The master, if it is in a planned stop. It is then stopping its programs and hooks, but
     /// still renews its lease (R83).
     pub stopping_master: Option<NodeId>,
+    /// Whether a handover is waiting for the successor's data (R97, R332).
+    pub awaits_copy: bool,
     /// A voter that cannot write to its disk, if the lease owner can therefore commit nothing. The
     /// owner then sends no alerts (M10).
     pub unwritable_voter: Option<NodeId>,
@@ -299,6 +301,9 @@ pub struct RankedMember {
     pub priority: u32,
     /// The freshness of the member's data, as reported by the member.
     pub freshness: Option<u64>,
+    /// The position at which the member's data has parted from the master's, if only that counts
+    /// (R331).
+    pub forked_at: Option<u64>,
     /// Whether the member's data lags behind the active master's by more than `max_lag` (R99).
     pub is_lagging: bool,
     /// How long the member's daemon has been running, as far as this node knows.

@@ -64,7 +64,7 @@ pub(crate) struct PendingHandover {
     /// The term at the time of the request. The new master must have a higher term.
     old_term: Term,
     /// When the client stops waiting. `check_pending_handover` postpones it in every step in which
-    /// the old master is still stopping.
+    /// the old master is still stopping, or waits for a copy.
     deadline: Moment,
     /// The reply to send if no new master appears before the deadline.
     timeout_reply: ClientReply,
@@ -360,12 +360,15 @@ impl Node {
     /// the requester.
     pub(crate) fn advance_plan(&mut self, now: Moment) {
         let Role::Master(master) = &mut self.role else { return };
-        let Some(plan) = master.plan.take() else { return };
+        let Some(mut plan) = master.plan.take() else { return };
 
         // If the decision depends on how up to date the voters' data is, ask them for new
         // measurements (R97).
         if plan.needs_samples(&self.state) && !master.has_planned_stop() {
             self.state.survey(plan.since, now);
+        }
+        if master.handover_check(&self.state, now).for_reason(&plan.reason).awaits_copy(&plan) {
+            plan.awaited_copy_at = Some(now);
         }
 
         let begun = match decide_plan(master, &self.state, &plan, now) {
@@ -494,7 +497,7 @@ impl Node {
 
     /// Replies to the waiting client once a master of a later term appears, the handover is
     /// canceled, or the deadline has passed. The deadline is extended while the old master is
-    /// stopping (R83).
+    /// stopping (R83), or waits for a copy (R332).
     pub(crate) fn check_pending_handover(&mut self, now: Moment) {
         if self.pending_handover.is_none() {
             return;
@@ -508,7 +511,7 @@ impl Node {
             return self.refuse_handover(why);
         }
 
-        if self.stopping_master(now).is_some() {
+        if self.stopping_master(now).is_some() || self.state.is_comparing_for_handover(now) {
             let deadline = self.client_deadline(now);
             if let Some(pending_handover) = &mut self.pending_handover {
                 pending_handover.deadline = deadline;
@@ -544,7 +547,8 @@ fn decide_plan(master: &Master, state: &NodeState, plan: &Plan, now: Moment) -> 
     if !state.safety.activity.is_acting() {
         return PlanVerdict::Refuse(HandoverRefusal::NotMaster);
     }
-    if master.has_planned_stop() || plan.yields_to_job(state) {
+    let has_standby_ended = plan.reason == StopReason::Standby && !state.is_on_standby();
+    if master.has_planned_stop() || plan.yields_to_job(state) || has_standby_ended {
         return PlanVerdict::Refuse(HandoverRefusal::Underway);
     }
 

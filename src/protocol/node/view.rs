@@ -63,6 +63,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         has_fence: state.undo.has_fence,
         is_forced: state.forced_term == Some(durable.term),
         stopping_master: node.stopping_master(now).cloned(),
+        awaits_copy: state.is_comparing_for_handover(now),
         unwritable_voter: unwritable_voter(node, now),
         fitness: state.fitness.clone(),
         has_given_up: state.has_given_up,

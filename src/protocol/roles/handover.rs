@@ -40,13 +40,14 @@ use crate::roles::replication::Replication;
 use crate::state::lease::Lease;
 use crate::state::node_state::NodeState;
 use crate::state::selection::eligibility::Resort;
+use crate::state::selection::feeds::FEED_PATIENCE;
 use crate::state::selection::placement::outages::Workload;
 use crate::state::selection::placement::{self, Choice, Placement};
 
 /// A handover that is planned, and waits for a new reply from the successor. The master has not
 /// stopped anything yet.
 ///
-/// A plan does not change once it is stored in `Master::plan`. Each origin sets these fields in
+/// Only `awaited_copy_at` changes once a plan is in `Master::plan`. Each origin sets these fields in
 /// addition to `reason` and `since`, and leaves the others at `None` or false:
 ///
 /// | origin | fields |
@@ -78,6 +79,8 @@ pub(crate) struct Plan {
     /// The time at which the plan was made. Only replies to heartbeats sent at this time or later
     /// count.
     pub(crate) since: Moment,
+    /// When the plan last waited for a copy that is being fed (R332).
+    pub(crate) awaited_copy_at: Option<Moment>,
 }
 
 impl Plan {
@@ -92,6 +95,7 @@ impl Plan {
             hold_off: None,
             asker: None,
             since: now,
+            awaited_copy_at: None,
         }
     }
 
@@ -126,9 +130,11 @@ impl Plan {
 
     /// Returns whether the handover was requested so recently that the master should wait for new
     /// replies before it refuses. Scripts often request a transfer right after the command that
-    /// makes it possible, and the peers may not have reported the change yet.
+    /// makes it possible, and the peers may not have reported the change yet. The time spent on
+    /// waiting for a copy does not count.
     pub(crate) fn is_young(&self, state: &NodeState, now: Moment) -> bool {
-        let until = self.since.after(state.timing().reply_time() * 2);
+        let until =
+            self.awaited_copy_at.unwrap_or(self.since).after(state.timing().reply_time() * 2);
         let is_requested = self.asker.is_some() || self.reason == StopReason::Standby;
         is_requested && !now.has_surely_reached(until)
     }
@@ -337,6 +343,25 @@ impl HandoverCheck<'_> {
         let is_electable = outlook.is_none_or(|it| it.hold_off.is_none());
         let is_healthy = true;
         refusal_of(Resort::of(member, is_healthy, is_electable))
+    }
+
+    /// Returns whether an operator has asked for `plan`, and its successor lacks only data that is
+    /// on its way (R332).
+    pub(crate) fn awaits_copy(&self, plan: &Plan) -> bool {
+        let state = self.state;
+        let has_samples = plan.needs_samples(state) && state.is_surveyed(plan.since, self.now);
+        if !plan.reason.is_operator_request() || !has_samples {
+            return false;
+        }
+
+        let is_fed = |id: &NodeId| state.is_catching_up(id, plan.since, FEED_PATIENCE, self.now);
+        let apart_from_data = Self { max_lag: None, ..*self };
+        match (self.successor_for(plan), apart_from_data.successor_for(plan)) {
+            (SuccessorSearch::Found(_), _) => false,
+            (_, SuccessorSearch::Found(named)) if plan.to.is_some() => is_fed(&named),
+            (_, SuccessorSearch::Found(_)) => self.successors(None, None).iter().any(is_fed),
+            (_, SuccessorSearch::Refused(_) | SuccessorSearch::NoNodeQualifies) => false,
+        }
     }
 
     /// Decides whether the planned handover begins now, keeps waiting or is refused. The decision

@@ -414,7 +414,7 @@ impl NodeState {
             undo: self.undo_report(),
             is_defunct: self.is_defunct(now),
             is_healthy: self.fitness.is_fit(),
-            freshness: self.freshness(),
+            freshness: self.reported_position(),
             age: self.age(now),
             follows,
             hears,

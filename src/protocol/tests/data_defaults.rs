@@ -18,7 +18,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(30);
 
 /// Returns a cluster whose master is `a`, and whose nodes have these positions.
-fn cluster_at(positions: [u64; 3]) -> TestCluster {
+pub(super) fn cluster_at(positions: [u64; 3]) -> TestCluster {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
     for (node, position) in positions.into_iter().enumerate() {
@@ -35,7 +35,7 @@ fn set_floor(cluster: &mut TestCluster, position: u64, floor: u64) {
 }
 
 /// Returns a list that collects the losses which `node` logs from now on.
-fn losses_logged_by(cluster: &mut TestCluster, wanted: usize) -> Arc<Mutex<Vec<u64>>> {
+pub(super) fn losses_logged_by(cluster: &mut TestCluster, wanted: usize) -> Arc<Mutex<Vec<u64>>> {
     let losses = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&losses);
     cluster.world.listener = Some(Box::new(move |fact| {
@@ -100,8 +100,14 @@ fn only_a_copy_that_reaches_the_floor_succeeds_a_master_that_is_lost_or_shuts_do
 #[test]
 fn a_limit_above_that_of_the_recipes_replaces_the_floor_and_a_lower_one_adds_to_it() {
     let master = configs::name(A);
-    let last =
-        MasterPosition { master, term: Term(1), value: 900, floor: Some(850), last_write: None };
+    let last = MasterPosition {
+        master,
+        term: Term(1),
+        value: 900,
+        floor: Some(850),
+        last_write: None,
+        forks: [].into(),
+    };
     let raised = Some(RECIPE_LAG_LIMIT + 1);
 
     let limits = [None, Some(10), Some(RECIPE_LAG_LIMIT), raised].map(|it| last.lag_limit(it));
@@ -194,6 +200,8 @@ fn a_successor_knows_what_it_lacks_of_the_last_reported_position() {
         (900, 950, None),
         (900, 700, Some("at least 200")),
         (1 << 44, 700, Some("far")),
+        ((3 << 48) + 900, (1 << 48) + 700, Some("at least 200")),
+        ((3 << 48) + 5, (1 << 48) + 700, Some("far")),
     ] {
         let mut cluster = cluster_at([last, own, own]);
         cluster.crash(A);

@@ -11,6 +11,8 @@ mod arithmetic;
 mod caretaker;
 mod data_positions;
 mod data_defaults;
+mod forks;
+mod slow_copies;
 mod disks;
 mod documents;
 mod duplicate_detector;

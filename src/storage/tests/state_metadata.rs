@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_protocol::outlook::MasterPosition;
+use quorate_protocol::outlook::{Fork, MasterPosition};
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
 use quorate_storage::disk_metadata::DiskMetadata;
 use quorate_storage::machine_binding::{differences, here, joined};
@@ -37,6 +37,16 @@ fn full() -> StateMetadata {
         has_given_up: true,
         last_master: Some(MasterPosition {
             floor: Some(1),
+            forks: BTreeMap::from([(
+                node("bravo"),
+                Fork {
+                    shared: 5,
+                    next_epoch: Some(8),
+                    foreign: Some(7),
+                    is_told: true,
+                    is_blind: true,
+                },
+            )]),
             last_write: Some(1),
             master: NodeId::new("alpha").unwrap(),
             term: Term(7),

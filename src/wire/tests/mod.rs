@@ -68,6 +68,11 @@ fn every_message_without_a_document_fits_its_frame() {
             if let Some(outage) = &mut outlook.outage {
                 outage.services = ["x".repeat(DOWN_NAMES_BYTES_MAX).into()].into();
             }
+            // The forks get the room of one list of names.
+            if any.is_so() {
+                outlook.failed_runs.clear();
+            }
+            outlook.make_room();
         }
 
         let full = encode(&Message::HeartbeatAck(ack)).len();

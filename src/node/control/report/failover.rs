@@ -80,6 +80,9 @@ fn rank_report(status: &Status, index: usize, ranked_member: &RankedMember) -> R
 /// Describes the values by which the election `policy` ranks this member, such as its priority.
 fn compared_value(policy: Policy, ranked_member: &RankedMember) -> String {
     let data = || {
+        if let (Some(position), Some(fork)) = (ranked_member.freshness, ranked_member.forked_at) {
+            return format!("data at {position}, which differs from the master's after {fork}");
+        }
         let known = ranked_member.freshness.map(|freshness| format!("data at {freshness}"));
         known.unwrap_or_else(|| "data position unknown".to_owned())
     };

@@ -9,18 +9,22 @@ use alloc::vec::Vec;
 
 use super::{Master, PlannedStop};
 use crate::data::message::HandoverRefusal;
-use crate::data::types::Moment;
+use crate::data::types::{Moment, NodeId};
 use crate::mutant::Rule;
 use crate::roles::handover::Plan;
 use crate::roles::transition::Transition;
 use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
+use crate::state::selection::feeds::FEED_PATIENCE;
+use crate::state::selection::sampling::SAMPLE_WAIT;
 
 /// The progress of the final comparison of data positions.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct DataCheck {
     /// Whether the successor was named explicitly, so that no other node may replace it.
     is_named: bool,
+    /// Whether the plan had to wait for the successor's copy, which is thus slow to arrive (R332).
+    has_slow_copy: bool,
     /// The time at which all programs were found to have stopped. Only data positions that were
     /// measured after this time count.
     stopped_at: Option<Moment>,
@@ -31,7 +35,12 @@ pub(crate) struct DataCheck {
 impl DataCheck {
     /// Returns the initial state for the handover `plan`.
     pub(crate) fn of(plan: &Plan) -> Self {
-        Self { is_named: plan.to.is_some(), stopped_at: None, is_done: false }
+        Self {
+            is_named: plan.to.is_some(),
+            has_slow_copy: plan.awaited_copy_at.is_some(),
+            stopped_at: None,
+            is_done: false,
+        }
     }
 }
 
@@ -80,9 +89,14 @@ impl Master {
             successors = self.handover_check(state, now).successors(stop.choices.as_deref(), None);
         }
         successors.push(successor.clone());
-        let chosen =
-            successors.into_iter().find(|id| state.check_successor_data(id, max_lag, now).is_ok());
-        if chosen.is_none() && state.may_catch_up(since, now) {
+        let is_recent = |id: &&NodeId| state.check_successor_data(id, max_lag, now).is_ok();
+        let chosen = successors.iter().find(is_recent).cloned();
+
+        let patience = if self.data_check.has_slow_copy { FEED_PATIENCE } else { SAMPLE_WAIT };
+        let is_copy_on_its_way = reason.is_operator_request()
+            && stop.may_be_called_off(state)
+            && successors.iter().any(|id| state.is_catching_up(id, since, patience, now));
+        if chosen.is_none() && (is_copy_on_its_way || state.may_catch_up(since, now)) {
             return None;
         }
 

@@ -186,11 +186,16 @@ impl NodeState {
         }
     }
 
-    /// Returns the data position of `member` (higher is newer). Returns `None` if the position is
-    /// unknown or the member is unreachable.
+    /// Returns the data position of `member` (higher is newer), as far as it counts in comparisons
+    /// (R331). Returns `None` if the position is unknown or the member is unreachable.
     pub(crate) fn freshness_of(&self, member: &Member, now: Moment) -> Option<u64> {
+        self.reported_position_of(member, now).map(|value| self.credited(&member.id, value))
+    }
+
+    /// Returns the data position that `member` reports.
+    pub(crate) fn reported_position_of(&self, member: &Member, now: Moment) -> Option<u64> {
         if member.id == self.me {
-            return self.freshness();
+            return self.reported_position();
         }
         self.heard(member, now)?.presence.freshness
     }

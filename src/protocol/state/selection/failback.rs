@@ -203,7 +203,7 @@ impl NodeState {
             None
         };
 
-        Outlook {
+        let mut outlook = Outlook {
             moved,
             failback,
             hold_off: self.hold_off_left(now),
@@ -222,7 +222,9 @@ impl NodeState {
             outage: self.reported_outage(now),
             next_step: self.placement.next_step.clone(),
             failbacks: self.failbacks.latest,
-        }
+        };
+        outlook.make_room();
+        outlook
     }
 
     /// Returns the `Outlook` to include in an outgoing message, or `None` if there is nothing to

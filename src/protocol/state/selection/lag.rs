@@ -12,17 +12,20 @@
 //! Here the position is sent with the heartbeats, and is written to disk only when a restart would
 //! need it.
 
+use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use crate::data::effects::StopReason;
 use crate::data::membership::{Member, Policy};
 use crate::data::message::{HandoverRefusal, PeerState};
-use crate::data::outlook::{GROWTH_MAX, MasterPosition, PositionService};
+use crate::data::outlook::{Fork, GROWTH_MAX, MasterPosition, PositionService};
 use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
+use crate::state::selection::feeds::Feeds;
+use crate::state::selection::forks;
 use crate::state::selection::loss::LossWatch;
 use crate::state::vote;
 
@@ -43,6 +46,7 @@ const SHORT_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 /// | `known` | `watch_last_master` | this node is the active master, or was the last one |
 /// | `known` | `on_peer_last_master` | a voter reports a newer position |
 /// | `losses` | the module `loss` | this node acts, or its master reports a loss |
+/// | `feeds` | the module `feeds` | this node is or was the last master |
 /// | `has_failback_fallen_behind` | `Master::call_off`, `on_peer_last_master` | see the field |
 /// | the other three | `store_last_master` | a write to disk is due or urgent |
 /// | all | `watch_last_master` | cleared while the service is removed |
@@ -51,6 +55,7 @@ pub(crate) struct LastMaster {
     /// The newest position of the last master that this process knows.
     pub(crate) known: Option<MasterPosition>,
     pub(super) losses: LossWatch,
+    pub(super) feeds: Feeds,
     /// Whether this master has stopped its services for a failback, and then had newer data than
     /// the target. That could happen again, so it tries no further failback until another node has
     /// been master (R308).
@@ -175,15 +180,19 @@ impl NodeState {
         let Some(max_lag) = max_lag else { return Ok(()) };
         let Some(master) = self.written_position(now) else { return Ok(()) };
 
-        // While the master is still writing, compensate for the different sampling times. Once it
-        // has stopped, the raw positions are comparable.
-        let target = match self.members().find(target) {
-            Some(member) if self.safety.activity.is_acting() => {
-                self.estimated_freshness(member, now)
+        let member = self.members().find(target);
+        let mut target = member.and_then(|member| self.freshness_of(member, now));
+
+        // While the master is still writing, a copy needs only what the master had when it planned
+        // the handover. Otherwise compensate for the different sampling times. Once the master has
+        // stopped, the raw positions are comparable.
+        if self.safety.activity.is_acting() {
+            let planned_at = self.sampler.surveyed_position();
+            if planned_at.is_some_and(|position| !vote::is_older(target, position, max_lag)) {
+                return Ok(());
             }
-            Some(member) => self.freshness_of(member, now),
-            None => None,
-        };
+            target = member.and_then(|member| self.estimated_freshness(member, now));
+        }
 
         if vote::is_older(target, master, max_lag) {
             return Err(HandoverRefusal::DataBehind { master, target });
@@ -292,7 +301,8 @@ impl NodeState {
 
         let own = self.freshness();
         if self.safety.activity.is_acting() {
-            self.last_master.known = self.acting_position();
+            let forks = self.watch_forks(now);
+            self.last_master.known = self.acting_position(forks);
         } else if let Some(known) = &mut self.last_master.known
             && known.master == self.me
         {
@@ -307,11 +317,12 @@ impl NodeState {
         #[cfg(test)]
         mutant::forget_floor(self);
 
+        self.watch_feeds(now);
         self.store_last_master(now);
     }
 
     /// Returns the position that this node reports as the active master.
-    fn acting_position(&self) -> Option<MasterPosition> {
+    fn acting_position(&self, forks: BTreeMap<NodeId, Fork>) -> Option<MasterPosition> {
         let known = self.last_master.known.as_ref();
         let master = self.me.clone();
         let term = self.term();
@@ -323,12 +334,12 @@ impl NodeState {
             let is_command_gone = !self.sampler.has_command
                 && self.sampler.position_service == PositionService::Absent;
             let floor = if is_command_gone { None } else { known.floor };
-            return Some(MasterPosition { master, term, floor, ..*known });
+            return Some(MasterPosition { master, term, floor, forks, ..*known });
         };
 
         let earlier = known.filter(|known| known.master == master).map(MasterPosition::written);
         let last_write = earlier.filter(|earlier| *earlier > value).or(self.fitness.last_write);
-        Some(MasterPosition { master, term, value, floor: self.fitness.floor, last_write })
+        Some(MasterPosition { master, term, value, floor: self.fitness.floor, last_write, forks })
     }
 
     /// Schedules the last master's position for writing to disk, if a write is due.
@@ -339,17 +350,19 @@ impl NodeState {
         }
         let Some(known) = known else { return };
 
-        // Write the master's data position to disk at intervals, before a shutdown, and
-        // when the term or the database's epoch changes. A new epoch shows as a jump of the
+        // Write the master's data position to disk at intervals, before a shutdown, and when the
+        // term, the forks or the database's epoch change. A new epoch shows as a jump of the
         // position by more than `GROWTH_MAX`.
-        let is_new_term_or_epoch = stored.as_ref().is_none_or(|stored| {
-            stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
+        let is_news = stored.as_ref().is_none_or(|stored| {
+            stored.term != known.term
+                || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
+                || forks::have_changed(stored, known)
         });
         let has_floor_passed = stored.as_ref().is_some_and(|it| known.floor > Some(it.value));
         let is_at_risk = has_floor_passed || self.is_absent_voter_barred_at(None, now);
         let interval = if is_at_risk { SHORT_WRITE_INTERVAL } else { WRITE_INTERVAL };
         let since_last_write = now.waited_since(stored_at.unwrap_or(self.started));
-        let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= interval;
+        let is_due = self.is_leaving || is_news || since_last_write >= interval;
 
         // Write the master's data position to disk ahead of schedule if the stored value is too old
         // (R98). After a restart, candidates are compared with the stored value, and an old one
@@ -392,7 +405,8 @@ impl NodeState {
             let value = if voter.id == self.me {
                 self.freshness()
             } else {
-                self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness)
+                let reported = self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness);
+                reported.map(|value| self.credited(&voter.id, value))
             };
 
             // Two positions of the master are known: the current one in memory, and an older one on

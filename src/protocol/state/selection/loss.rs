@@ -1,6 +1,7 @@
 //! Detects that a master lacks data which it or its predecessor had, and reports that once (R306).
 //!
-//! A successor compares its position with the last master's when it begins to act.
+//! A successor compares its position with the last master's when it begins to act. The module
+//! `forks` finds the losses that show only when a node returns.
 //!
 //! A master's own position can fall too, as when its database restarts from a snapshot. That is no
 //! loss yet, because a node with the newer data may still take over. The lost write is kept as
@@ -15,7 +16,7 @@ use crate::state::node_state::NodeState;
 
 /// How long a master with a fallen position has to be fit before that counts as continuing with the
 /// older data. A `health` probe that objects to that data has failed by then.
-const SETBACK_CONFIRMED_AFTER: Duration = Duration::from_secs(10);
+pub(super) const SETBACK_CONFIRMED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct LossWatch {
@@ -43,16 +44,22 @@ impl NodeState {
             master.and_then(|it| it.presence.outlook.as_ref()?.loss)
         };
 
-        let Some(loss) = loss else { return };
+        if let Some(loss) = loss {
+            self.report_loss(loss);
+        }
+    }
+
+    pub(super) fn report_loss(&mut self, loss: KnownLoss) {
         let report = (self.term(), loss);
         if self.last_master.losses.reported.replace(report) != Some(report) {
             self.event(Event::DataLost(loss));
         }
     }
 
-    fn loss_at_takeover(&self) -> Option<KnownLoss> {
+    pub(super) fn loss_at_takeover(&self) -> Option<KnownLoss> {
         let last = self.last_master.known.as_ref().filter(|last| last.master != self.me)?;
-        let difference = last.written().saturating_sub(self.fitness.freshness?);
+        let own = self.credited(&self.me, self.fitness.freshness?);
+        let difference = last.written().saturating_sub(own);
         (difference > 0).then_some(KnownLoss(difference))
     }
 

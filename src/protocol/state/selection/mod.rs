@@ -7,6 +7,8 @@ pub(crate) mod preference;
 pub(crate) mod eligibility;
 pub(crate) mod sampling;
 pub(crate) mod lag;
+pub(crate) mod feeds;
+mod forks;
 mod loss;
 pub(crate) mod failback;
 pub(crate) mod failback_count;

@@ -30,12 +30,14 @@ pub(crate) fn of(state: &NodeState, now: Moment) -> Vec<RankedMember> {
 /// Returns the entry of `member` in the ranking.
 fn ranked_member(state: &NodeState, member: &Member, now: Moment) -> RankedMember {
     let exceeds_max_lag = succession::excess_lag(state, member, LagLimit::MaxLag, now).is_some();
+    let freshness = state.reported_position_of(member, now);
     RankedMember {
         id: member.id.clone(),
         ineligibility: ineligibility(state, member, now),
         prospect: state.suitability(&member.id),
         priority: member.priority,
-        freshness: state.freshness_of(member, now),
+        freshness,
+        forked_at: state.freshness_of(member, now).filter(|it| Some(*it) != freshness),
         is_lagging: member.may_lead() && exceeds_max_lag,
         age: preference::age(state, &member.id, now),
         is_incumbent: state.is_incumbent(&member.id),

@@ -156,6 +156,8 @@ struct Survey {
     /// When the master sent the survey to the other voters. `None` while it still waits for its own
     /// sample.
     asked: Option<Moment>,
+    /// The master's own position at the time `asked`.
+    position: Option<u64>,
 }
 
 /// A survey, as a follower has received it.
@@ -224,6 +226,11 @@ impl Sampler {
         self.own_survey.filter(|survey| survey.asked.is_some()).map(|survey| survey.since)
     }
 
+    /// Returns the position that this master had when it sent its survey.
+    pub(crate) fn surveyed_position(&self) -> Option<u64> {
+        self.own_survey?.position
+    }
+
     pub(crate) fn has_survey(&self) -> bool {
         self.own_survey.is_some()
     }
@@ -248,8 +255,13 @@ impl Sampler {
 }
 
 impl NodeState {
-    /// Returns this node's data position, which it reports to peers and uses in comparisons.
+    /// Returns this node's data position, as far as it counts in comparisons (R331).
     pub(crate) fn freshness(&self) -> Option<u64> {
+        self.reported_position().map(|value| self.credited(&self.me, value))
+    }
+
+    /// Returns the data position that this node reports to its peers.
+    pub(crate) fn reported_position(&self) -> Option<u64> {
         // The service that defined the `position` command may have been removed from the cluster,
         // while this node still has its file and keeps running the command. Report no position in
         // that case.
@@ -277,6 +289,13 @@ impl NodeState {
         }
 
         sampler.is_wait_over(since)
+    }
+
+    /// Returns whether a sample that began at or after `since` has succeeded, and orders one if none
+    /// has begun.
+    pub(super) fn has_succeeded_since(&mut self, since: Moment, now: Moment) -> bool {
+        self.order_and_poll_sample(since, now);
+        self.sample_state(since) == SampleState::Taken
     }
 
     /// Records that the sample that started at `began` has completed. Its result is already in

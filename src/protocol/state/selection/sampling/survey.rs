@@ -24,12 +24,13 @@ impl NodeState {
     /// this in every step of the state machine until [`Self::is_surveyed`] returns true.
     pub(crate) fn survey(&mut self, since: Moment, now: Moment) {
         let ongoing = self.sampler.own_survey.filter(|survey| survey.since == since);
-        let mut survey = ongoing.unwrap_or(Survey { since, asked: None });
+        let mut survey = ongoing.unwrap_or(Survey { since, asked: None, position: None });
 
         // Once this master has its own sample, ask the successors. The survey travels in the next
         // state report, so send that report immediately.
         if survey.asked.is_none() && self.order_and_poll_sample(since, now) {
             survey.asked = Some(now);
+            survey.position = self.fitness.freshness;
             let has_successor_to_ask = self.successor_reports(now).next().is_some();
             if has_successor_to_ask {
                 self.sampler.has_news = true;
@@ -67,6 +68,14 @@ impl NodeState {
     /// handover.
     pub(crate) fn has_surveyed_itself(&self) -> bool {
         self.sampler.own_survey.is_some_and(|it| self.sample_state(it.since) == SampleState::Taken)
+    }
+
+    /// Returns whether this node, or the master that it supports, is comparing positions for a
+    /// handover.
+    pub(crate) fn is_comparing_for_handover(&self, now: Moment) -> bool {
+        let master = self.running_promise(now).and_then(|it| self.peers.get(&it.master));
+        let outlook = master.and_then(|peer| peer.presence.outlook.as_ref());
+        self.sampler.has_survey() || outlook.is_some_and(|it| it.survey.is_some())
     }
 
     /// Returns the extra time that a handover may spend waiting for samples. The master waits first

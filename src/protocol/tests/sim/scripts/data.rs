@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use super::{D, E, SECOND};
 use crate::effects::ClientRequest;
+use crate::outlook::KnownLoss;
 use crate::tests::sim::configs::{self, Customs};
 use crate::tests::test_cluster::{A, B, C, TestCluster};
 
@@ -91,6 +92,76 @@ pub(super) fn a_standby_meets_older_copies(mut stage: TestCluster) {
 
     stage.replica(C).is_stalled = false;
     stage.await_master(C);
+}
+
+/// R332: the master writes constantly, and is put on standby. Its data is copied every 10 s.
+pub(super) fn a_busy_master_has_slow_copies(mut stage: TestCluster) {
+    stage.run_database(Customs::PLAIN);
+    for node in [B, C] {
+        stage.replica(node).is_stalled = true;
+    }
+    stage.edit_customs(A, Customs { standby: 1 << A, ..Customs::PLAIN });
+
+    for _ in 0..3 {
+        stage.run_for(SECOND * 10);
+        if stage.acting() != Some(B) {
+            stage.replica(B).position = stage.replica(A).position;
+        }
+    }
+    stage.run_for(SECOND);
+    assert!(stage.acting() == Some(B), "P9 a busy master moves to a copy that is being fed");
+    assert_eq!(stage.status(B).loss, None);
+}
+
+/// R331: A crashes at 100, and B continues from 90. A returns, and B is lost too.
+pub(super) fn a_former_master_returns_ahead(mut stage: TestCluster) {
+    let set_positions = |stage: &mut TestCluster, positions: &[(usize, u64)]| {
+        for (node, position) in positions {
+            stage.set_freshness(*node, *position);
+        }
+        stage.run_for(SECOND * 5);
+    };
+    set_positions(&mut stage, &[(A, 100), (B, 90), (C, 90)]);
+    stage.crash(A);
+    stage.await_master(B);
+    set_positions(&mut stage, &[(B, 95), (C, 95)]);
+    stage.restart(A);
+    set_positions(&mut stage, &[(A, 100)]);
+
+    stage.crash(B);
+    stage.run_for(SECOND * 5);
+    assert!(
+        stage.acting() == Some(C),
+        "P8 the writes of the last master go before those of an earlier one"
+    );
+}
+
+/// R331: all machines lose power, and the stored position lacks the master's last writes.
+pub(super) fn the_master_boots_last(mut stage: TestCluster) {
+    stage.run_database(Customs::PLAIN);
+    stage.accept_loss();
+    stage.run_for(SECOND * 10);
+    for node in [A, B, C] {
+        stage.replica(node).is_stalled = true;
+    }
+    stage.run_for(SECOND);
+
+    for node in [A, B, C] {
+        stage.crash(node);
+    }
+    let shared = stage.replica(B).position;
+    for node in [B, C] {
+        stage.restart(node);
+    }
+    stage.await_master(B);
+    stage.run_for(SECOND * 20);
+    assert_eq!(stage.status(B).loss, None);
+
+    stage.restart(A);
+    stage.run_for(SECOND * 5);
+    let lost = stage.replica(A).position - shared;
+    let is_told = stage.status(B).loss == Some(KnownLoss(lost));
+    assert!(is_told, "P8 a loss that a returning node shows is reported");
 }
 
 /// R97: the successor stops receiving writes while the master's programs are stopping. The handover

@@ -39,6 +39,7 @@ mod renames;
 mod handovers;
 mod edits;
 mod floors;
+mod forks;
 mod failed_stops;
 mod strays;
 mod workers;

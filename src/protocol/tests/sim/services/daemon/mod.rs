@@ -48,6 +48,7 @@ use crate::membership::Override;
 use crate::message::{Envelope, Message};
 use crate::mutant::Rule;
 use crate::node::Node;
+use crate::outlook::MasterPosition;
 use crate::runner::knowledge;
 use crate::runner::messages::{MasterRun, RunnerReport, Situation};
 use crate::status::Status;
@@ -83,6 +84,8 @@ pub(super) struct DaemonFiles {
     pub(super) position: Option<u64>,
     /// Whether that command prints its position as the floor too.
     has_floor: bool,
+    /// The last master's position, as the daemon has stored it for its next start.
+    last_master: Option<MasterPosition>,
     /// Whether a `fence` hook is configured.
     has_fence: bool,
     /// Whether a runner on this machine has ever reported that its services need a cleanup.
@@ -111,6 +114,7 @@ impl DaemonFiles {
             is_outdated: false,
             position: if plan.has_position && index < plan.machines { Some(1) } else { None },
             has_floor: plan.has_floor,
+            last_master: None,
             has_fence: plan.has_fence,
             has_cleanup_marker: false,
             services: plan.services(index).keys().map(|name| name.as_str().into()).collect(),
@@ -247,7 +251,7 @@ impl Daemon {
             UndoReport { state: knowledge::before_first_report(), has_fence: files.has_fence };
         let mut node = Node::new(files.disk.record().clone(), bus.moment(), bus.draw.bits());
         if files.position.is_some() {
-            node = node.with_position_command();
+            node = node.with_position_command().with_last_master(files.last_master.clone());
         }
         if let Some(rule) = files.missing {
             node = node.without(rule);
@@ -489,6 +493,7 @@ impl Daemon {
         if effects.sample && files.position.is_some() {
             self.timers.sample = Some(bus.now.after(SAMPLE_DURATION));
         }
+        files.last_master = self.node.stored_last_master().cloned();
         self.has_left |= effects.left;
         self.timers.tick = effects.wake.map(time_of);
 
