@@ -11,7 +11,7 @@ use super::source::{program_files, root};
 
 /// Hyphenated words in the documentation that look like diagnostic codes, but are not. Most are
 /// names from other programs.
-const OTHER_WORDS: [&str; 24] = [
+const OTHER_WORDS: [&str; 25] = [
     "agent-check",
     "bind-dynamic",
     "bind-interfaces",
@@ -28,6 +28,7 @@ const OTHER_WORDS: [&str; 24] = [
     "no-resolv",
     "podman-compose",
     "quorate-postgres",
+    "quorate-sqlite",
     "rc-service",
     "resource-stickiness",
     "start-stop-daemon",

@@ -193,6 +193,11 @@ def write(host: Host, path: str, text: str, mode: int = 0o644) -> None:
     file.chmod(mode)
 
 
+def use_busybox(host: Host) -> None:
+    """Its tools come first in the PATH of every user. OpenRC needs its own start-stop-daemon."""
+    host.do("busybox --install -s /usr/local/bin; rm /usr/local/bin/start-stop-daemon; ln -sf busybox /bin/sh")
+
+
 def install_docker(host: Host, options: str = "", suite: str = "trixie") -> None:
     """Installs the units of Docker on a host of `debian_with_docker`, which has no D-Bus and loads no modules."""
     for name in "docker.service", "docker.socket", "containerd.service":
