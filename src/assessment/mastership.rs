@@ -209,6 +209,28 @@ impl Assessment<'_> {
                 "start its service; if it was removed, run quorate forget-programs on {id}"
             );
             self.add(Finding::outage(Code::ProgramNotRunning, message, advice).on(id));
+        } else if let Some(finding) = self.run_that_only_followers_have(id) {
+            self.add(finding);
         }
+    }
+
+    /// Returns an outage if followers wait in `quorate run`, and `master` has none (R334).
+    fn run_that_only_followers_have(&self, master: &str) -> Option<Finding> {
+        if self.reports.get(master)?.has_run != Some(false) {
+            return None;
+        }
+        let waiting = self.reports.iter().filter(|(id, report)| {
+            report.has_run == Some(true) && super::is_voter(self.status, id)
+        });
+        let waiting: Vec<_> = waiting.map(|(id, _)| id.as_str()).collect();
+        let successor = waiting.first()?;
+
+        let message = format!("the program of quorate run is not running on {master}");
+        let advice = format!(
+            "start it on {master}, with --restart, or run quorate transfer {successor}. If it is \
+             not needed, end the waiting commands"
+        );
+        let finding = Finding::outage(Code::ProgramNotRunning, message, advice).on(master);
+        Some(finding.with_detail(&format!("; it waits in vain on {}", names::listed(&waiting))))
     }
 }

@@ -295,9 +295,19 @@ impl Assessment<'_> {
                         .about("standby")
                         .on(id)
                 }
-                // An entry without a node puts the whole cluster into maintenance mode. Skip it if
-                // the maintenance also stops all services (`suspended`), because `check_master` has
-                // already reported that.
+                // An entry without a node puts the whole cluster into maintenance mode.
+                None if entry.overdue => {
+                    let message = "Maintenance has been on for more than a day";
+                    let stop = if status.suspended.is_some() { " --stop" } else { "" };
+                    let advice = format!(
+                        "quorate maintenance off ends it; quorate maintenance on{stop} --for TIME \
+                         gives it an end"
+                    );
+                    Finding::risk(Code::LongMaintenance, message, advice)
+                        .with_detail(": a service that fails is neither restarted nor reported")
+                }
+                // Skip it if the maintenance also stops all services (`suspended`), because
+                // `check_master` has already reported that.
                 None if status.suspended.is_some() => continue,
                 None => {
                     let message = format!("Maintenance{end}");

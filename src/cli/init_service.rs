@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use quorate_runner::unit::{self, RUNIT_DIRECTORIES, Unit};
-use quorate_system::init::Init;
+use quorate_system::init::{Init, UNIT_DIRECTORIES};
 use quorate_system::procfs::{Snapshot, name_of};
 use rustix::fs::{Access, access};
 
@@ -14,14 +14,6 @@ use rustix::fs::{Access, access};
 pub(super) const DAEMON: &str = "quorate";
 /// The name of the service runner's system service.
 pub(super) const RUNNER: &str = "quorate-services";
-
-/// The directories in which packages and administrators install systemd units (systemd.unit(5)).
-const UNIT_DIRECTORIES: [&str; 4] = [
-    "/etc/systemd/system",
-    "/usr/local/lib/systemd/system",
-    "/usr/lib/systemd/system",
-    "/lib/systemd/system",
-];
 
 /// One of quorate's own system services, and the init system for which it is installed.
 #[derive(Clone, Copy, Debug)]

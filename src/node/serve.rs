@@ -5,6 +5,7 @@
 //! their threads, and `shutdown` hands mastership over and stops them.
 
 mod first_start;
+mod lasting_state;
 mod gathering;
 mod startup;
 mod shutdown;

@@ -22,7 +22,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 use quorate_wire::control::{Request, Response};
 use quorate_wire::environment;
-use quorate_wire::jobs::{JobChange, JobStep, JobVerdict};
+use quorate_wire::jobs::{JobChange, JobCommand, JobStep, JobVerdict};
 use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 use quorate_wire::run_session::GrantReport;
 
@@ -57,6 +57,7 @@ pub(super) struct JobClient<'a> {
     run: RunClient<'a>,
     /// The job and the slot that this process asks the daemon for.
     claim: Claim,
+    command: JobCommand,
     notes: JobNotes<'a>,
     publishes_output: bool,
     /// The value of `--wait`.
@@ -96,6 +97,7 @@ impl<'a> JobClient<'a> {
         let began = quorate_supervisor::now();
         Self {
             notes: JobNotes::new(run.socket_path, claim.clone()),
+            command: JobCommand::new(&run.options.cmd, now),
             run,
             claim,
             publishes_output: options.publishes_output,
@@ -228,8 +230,13 @@ impl<'a> JobClient<'a> {
             None => !self.services_wait().is_zero(),
         };
         let started_by = self.starter.as_ref().and_then(Starter::service);
-        let step =
-            JobStep::Claim { claim: self.claim.clone(), grace_ms, awaits_services, started_by };
+        let step = JobStep::Claim {
+            claim: self.claim.clone(),
+            grace_ms,
+            awaits_services,
+            started_by,
+            command: Some(self.command),
+        };
         client.send(&Request::Job { step }).map_err(|_| Next::Reconnect)?;
 
         let reply_deadline = quorate_supervisor::now().after(COMMIT_WITHIN);

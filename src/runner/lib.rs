@@ -51,6 +51,7 @@ pub mod helper;
 mod program;
 pub mod container;
 pub mod main_program;
+mod working_directory;
 pub mod each;
 pub mod unit;
 mod unit_check;

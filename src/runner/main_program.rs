@@ -6,7 +6,6 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use quorate_protocol::text::program_name;
@@ -21,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::container::survey::ContainerStep;
 use crate::program::{self, DIRECTORY};
+use crate::working_directory;
 
 /// The service `main`, with what its program inherits from the daemon.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ impl MainProgram {
         let is_inherited =
             |name: &OsStr| name != DIRECTORY && DAEMON_ONLY.iter().all(|own| name != *own);
         let inherited = std::env::vars_os().filter(|(name, _)| is_inherited(name));
-        let directory = working_directory().map(|path| (DIRECTORY.into(), path.into()));
+        let directory = working_directory::name().map(|path| (DIRECTORY.into(), path.into()));
         let variables: Vec<_> = inherited.chain(directory).collect();
 
         let step = definition.service().run.pop().expect("CMD is the last step");
@@ -86,18 +86,8 @@ pub fn check_stoppable(
     kill::check_killable(&words[0]).map_err(|why| Failure::new(Exit::Config, why))
 }
 
-/// Returns the name of the working directory, with the links through which the shell has entered it
-/// ("PWD" in POSIX). Returns `None` if this process cannot enter the directory by a name.
-fn working_directory() -> Option<PathBuf> {
-    let identity = |path: &Path| path.join(".").metadata().ok().map(|it| (it.dev(), it.ino()));
-    let current = identity(Path::new("."))?;
-
-    let names = [std::env::var_os(DIRECTORY).map(PathBuf::from), std::env::current_dir().ok()];
-    names.into_iter().flatten().find(|path| path.is_absolute() && identity(path) == Some(current))
-}
-
 fn absolute(path: &Path) -> io::Result<PathBuf> {
-    std::path::absolute(working_directory().unwrap_or_default().join(path))
+    std::path::absolute(working_directory::name().unwrap_or_default().join(path))
 }
 
 /// Returns the file that a shell would run for the first `word` of a command ("Command Search and

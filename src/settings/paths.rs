@@ -36,6 +36,8 @@ pub struct ResolvedPath {
     pub path: PathBuf,
     /// The source of the path, such as `--config`, `$QUORATE_DIR` or `default for root`.
     pub origin: String,
+    /// Whether the user has given the path relative to the working directory.
+    pub is_relative: bool,
     /// The remote node to connect to instead of a local control socket. If it is set, `path` only
     /// holds the node's name for messages.
     pub remote: Option<Box<Remote>>,
@@ -79,13 +81,19 @@ const SOCKET: PathNames =
 impl ResolvedPath {
     /// Creates a path on this machine.
     pub fn local(path: PathBuf, origin: &str) -> Self {
-        Self { path, origin: origin.to_owned(), remote: None, named_files: None }
+        let is_relative = path.is_relative();
+        Self { path, origin: origin.to_owned(), is_relative, remote: None, named_files: None }
     }
 
     pub fn remote(remote: Remote) -> Self {
         let path = PathBuf::from(&remote.host);
         let origin = "--host".to_owned();
-        Self { path, origin, remote: Some(Box::new(remote)), named_files: None }
+        Self { path, origin, is_relative: false, remote: Some(Box::new(remote)), named_files: None }
+    }
+
+    /// Returns whether this is a default below the user's own directories.
+    pub fn is_personal_default(&self) -> bool {
+        self.origin.starts_with(PERSONAL_ORIGIN_PREFIX)
     }
 }
 
@@ -197,6 +205,8 @@ pub fn operator_key(
 
 /// The prefix of `ResolvedPath::origin` for every default path.
 const DEFAULT_ORIGIN_PREFIX: &str = "default ";
+/// That prefix for a default below `$HOME` or a base directory of XDG.
+const PERSONAL_ORIGIN_PREFIX: &str = "default below ";
 
 /// The environment variables and the user id from which paths are derived.
 struct Environment<F> {
@@ -217,7 +227,8 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
         // The path is made absolute, because hooks and services get it and run in other directories.
         let below = |home: &Path, origin| {
             let path = home.join(names.in_home);
-            ResolvedPath::local(std::path::absolute(&path).unwrap_or(path), origin)
+            let absolute = std::path::absolute(&path).unwrap_or_else(|_| path.clone());
+            ResolvedPath { path: absolute, ..ResolvedPath::local(path, origin) }
         };
 
         if let Some(path) = flag {
@@ -307,7 +318,7 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
         }
 
         let path = Path::new(&base).join(below);
-        Some(ResolvedPath::local(path, &format!("default below ${name}")))
+        Some(ResolvedPath::local(path, &format!("{PERSONAL_ORIGIN_PREFIX}${name}")))
     }
 }
 

@@ -7,6 +7,8 @@ mod comparison;
 mod overrides;
 mod wording;
 
+use quorate_protocol::membership::{Member, MemberRole};
+use quorate_protocol::types::NodeId;
 use quorate_system::time_zone;
 
 use super::cluster::ClusterDocument;
@@ -15,7 +17,7 @@ use super::{ConfigError, check, extension};
 
 pub use comparison::{ChangeKind, Rename, SettingChange, changes};
 pub(crate) use comparison::{changes_secret, is_contained};
-pub use overrides::{EndedOverride, OverrideKind, ended_overrides};
+pub use overrides::{OverrideChange, OverrideEffect, PresentOverride, override_changes};
 pub use wording::{listing, of_secrets, summary};
 
 /// What an edit does. No field contains a secret.
@@ -30,7 +32,9 @@ pub struct EditReview {
     /// One sentence for each maintenance window that is deleted, unless the edit names that window.
     /// The user is asked before such an edit is made.
     pub lost_windows: Vec<String>,
-    pub ended_overrides: Vec<EndedOverride>,
+    pub overrides: Vec<OverrideChange>,
+    /// The nodes that the edit removes from the voters.
+    pub lost_voters: Vec<NodeId>,
     /// One sentence for each public page that gains checks, and one about renamed badges.
     pub publications: Vec<String>,
     /// One sentence for each public page that gets the history of checks from another group's page.
@@ -58,7 +62,8 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
         secrets: wording::of_secrets(&changes),
         references: Vec::new(),
         lost_windows: Vec::new(),
-        ended_overrides: ended_overrides(old, new),
+        overrides: override_changes(old, new),
+        lost_voters: lost_voters(old, new),
         publications: sections.pages.publications,
         moved_histories: sections.pages.moved_histories,
         warnings: added(&check::document_warnings(old), check::document_warnings(new)),
@@ -98,6 +103,15 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
     }
 
     review
+}
+
+fn lost_voters(old: &ClusterDocument, new: &ClusterDocument) -> Vec<NodeId> {
+    let is_lost = |voter: &&Member| match new.config.members.find(&voter.id) {
+        None => true,
+        // A node with a new disk has lost its vote already, and rejoins as an observer.
+        Some(entry) => entry.role == MemberRole::Observer && entry.storage == voter.storage,
+    };
+    old.config.members.voters().filter(is_lost).map(|voter| voter.id.clone()).collect()
 }
 
 /// Returns those of the `new` messages that are not among the `old` ones.

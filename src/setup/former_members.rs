@@ -25,15 +25,16 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 const CALLERS_MAX: usize = 64;
 
 /// Listens on this node's port for a few seconds, and fails if a member of a cluster dials it.
-pub fn refuse_if_dialed(settings: &NodeSettings) -> Result<(), Failure> {
+/// `how_to_join` tells the user what to do with a token.
+pub fn refuse_if_dialed(settings: &NodeSettings, how_to_join: &str) -> Result<(), Failure> {
     let Some(member) = first_member(&ListenSockets::open(&settings.listen))? else { return Ok(()) };
 
     let node = &settings.id;
     let message = format!(
         "this node has no state, but a member of a cluster calls it from {member}: it does not \
          create a second cluster. To join that cluster again, run `quorate node remove {node}` and \
-         `quorate invite --name {node}` there, and restart {node} with the token in QUORATE_JOIN. \
-         To start over, first stop all of its nodes"
+         `quorate invite --name {node}` there, and {how_to_join}. To start over, \
+         first stop all of its nodes"
     );
     Err(Failure::new(Exit::Config, message))
 }

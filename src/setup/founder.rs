@@ -23,6 +23,7 @@ use quorate_wire::environment::CLUSTER;
 use quorate_wire::proof::kept;
 use quorate_wire::token::Token;
 
+use crate::former_members::refuse_if_dialed;
 use crate::identity;
 use crate::init::{self, InitOptions, InitPlan, own_address};
 use crate::recovery::old_states;
@@ -74,6 +75,7 @@ pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> 
         })?);
     }
 
+    refuse_if_dialed(&plan.settings, "`quorate join TOKEN --start` here")?;
     found(paths, plan, name, None)
 }
 

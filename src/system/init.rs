@@ -2,6 +2,14 @@
 
 use std::path::Path;
 
+/// The directories in which packages and administrators install systemd units (systemd.unit(5)).
+pub const UNIT_DIRECTORIES: [&str; 4] = [
+    "/etc/systemd/system",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+];
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Init {
     Systemd,

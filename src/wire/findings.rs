@@ -235,6 +235,8 @@ pub struct SelfReport {
     pub downtime: Option<(WallTime, WallTime)>,
     /// Whether the sender runs the small build, which sends no alerts.
     pub is_small: bool,
+    /// Whether the sender has a `quorate run` that is no job, or `None` if that has lately changed.
+    pub has_run: Option<bool>,
 }
 
 impl SelfReport {

@@ -17,10 +17,16 @@
 //!  │── gone ───────────────────►│
 //! ```
 
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStringExt;
+
 use quorate_protocol::jobs::{Claim, JobOutcome, RunEnd};
 use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+use quorate_protocol::types::Hash;
 use serde::{Deserialize, Serialize};
 
+use crate::codec::hash_of;
 use crate::words::Word;
 
 /// The maximum number of bytes of job output in one `Request::Mask`, which asks the daemon to mask
@@ -47,9 +53,29 @@ pub enum JobStep {
         /// The service one of whose programs has started the job.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         started_by: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        command: Option<JobCommand>,
     },
     /// Reports the result of the run.
     Ended(RunEnd),
+}
+
+/// Identifies the command of a job, whose words may contain secrets (R333).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct JobCommand {
+    pub digest: Hash,
+    /// The digest of the words without their digits.
+    pub outline: Hash,
+    pub started: WallTime,
+}
+
+impl JobCommand {
+    pub fn new(words: &[OsString], started: WallTime) -> Self {
+        let mut bytes = words.join(OsStr::new("\0")).into_vec();
+        let digest = hash_of(&bytes);
+        bytes.retain(|byte| !byte.is_ascii_digit());
+        Self { digest, outline: hash_of(&bytes), started }
+    }
 }
 
 /// The answer to a [`JobStep`].

@@ -224,6 +224,11 @@ impl StatusReport {
         self.master.as_ref().is_some_and(|master| master.id == id)
     }
 
+    /// Whether `id` is this node, or a peer from which it receives messages.
+    pub fn is_reachable(&self, id: &str) -> bool {
+        self.node == id || self.peers.iter().any(|peer| peer.heard && peer.id == id)
+    }
+
     /// Whether the node `id` may be a master that is currently stopping.
     ///
     /// The report of a stopping master does not name a master. So if a stop is under way and the
@@ -555,6 +560,9 @@ pub struct OverrideReport {
     pub since: Option<String>,
     /// When the override expires; null if it does not.
     pub until: Option<String>,
+    /// Whether the override has no end, and has lasted for more than a day.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdue: bool,
 }
 
 /// An observer that was invited as a voter or witness and has not been promoted yet.

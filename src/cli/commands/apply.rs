@@ -10,28 +10,30 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_client::client;
+use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_client::input::{self, invalid};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::extension::refuse_fragment;
 use quorate_settings::operators::edits_to_keep_logins;
 use quorate_settings::paths::ResolvedPath;
+use quorate_settings::review::{EditReview, OverrideEffect};
 use quorate_system::failure::{Exit, Failure};
 use quorate_wire::control::EditReport;
 
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Control;
 use crate::command::{
-    CommandSpec, EDITING, JSON, Operand, Parsed, REBASE, WAIT, action, option, spec, switch,
+    CommandSpec, DENIED, JSON, Operand, Parsed, REBASE, REJECTED, UNDECIDED, UNREACHABLE, WAIT,
+    action, option, spec, switch,
 };
 use crate::edit::current::CurrentDocument;
-use crate::edit::ended_overrides;
+use crate::edit::kept_overrides;
 use crate::edit::lock::EditLock;
 use crate::edit::propose::{DECIDED_WITHIN, conclude, is_moved, unchanged};
 use crate::edit::readmission::without_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
-use crate::edit::review::{self, FORCE, Unattended};
+use crate::edit::review::{self, KEEP_OVERRIDES, Unattended};
 use crate::edit::run_plan::{self, StepCounter};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
@@ -43,8 +45,8 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
         option("revision", "N", "base of FILE; without FILE, the revision to restore"),
         REBASE,
         switch("readmit", "also restore revoked credentials"),
-        switch("keep-overrides", "keep maintenance, standbys and service stops"),
-        FORCE,
+        KEEP_OVERRIDES,
+        switch("force", "do not ask before the edit undoes something"),
         WAIT,
         JSON,
     ],
@@ -61,10 +63,19 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
             history --documents` lists the revisions that this node has. Operators,\n\
             invitations, nodes and keys that were revoked are left out with a warning,\n\
             unless you give --readmit. Passwords of operators always stay as they are.\n\n\
-            A maintenance, standby or service stop that the text lacks ends with a\n\
-            warning, unless you give --keep-overrides. In a terminal, the command asks\n\
-            before it removes a maintenance window.",
-    exits: EDITING,
+            The command asks before it ends or brings back a maintenance, a standby or a\n\
+            service stop, or takes the vote of a running node, unless FILE has --revision.\n\
+            Without a terminal, it refuses such an edit. In a terminal, it also asks before\n\
+            it removes a maintenance window.",
+    exits: &[
+        REJECTED,
+        (65, "not a valid cluster.yaml; see the message"),
+        (66, "FILE does not exist, or is not a regular file"),
+        UNREACHABLE,
+        UNDECIDED,
+        DENIED,
+        (107, "the edit would undo something: see --force"),
+    ],
     examples: "quorate apply cluster.yaml --dry-run\n\
                quorate apply --revision 12  # goes back to that revision",
     ..spec("apply", Control, "replace cluster.yaml with a file", parse)
@@ -85,9 +96,9 @@ pub struct ApplyOptions {
     pub rebase: bool,
     /// Whether the edit may restore revoked credentials.
     pub readmit: bool,
-    /// Whether to keep the maintenance, standbys and service stops that the text would end.
+    /// Whether to keep the maintenance, standbys and service stops as they are.
     pub keep_overrides: bool,
-    /// Whether to remove a maintenance window without asking.
+    /// Whether to go on without asking.
     pub force: bool,
     /// How long to retry while the cluster cannot decide on the edit, for example because it has no
     /// master.
@@ -304,9 +315,10 @@ fn propose(
     // An edit with an outdated base is rejected, so it has no consequences.
     if !base.is_outdated(current) {
         review::show_consequences(&review, console);
-        review::show_ended_overrides(&review, console);
+        let side_effects = side_effects(socket, &review, &options.text)?;
+        review::show_side_effects(&side_effects, console);
         if !options.dry_run && !options.force {
-            review::confirm_lost_windows(&review, Unattended::Proceed, console)?;
+            review::confirm(&review, &side_effects, Unattended::Proceed, console)?;
         }
     }
 
@@ -346,6 +358,30 @@ fn propose(
     Ok(ProposalEnd::Outdated(report))
 }
 
+/// Returns what the edit undoes of the work that operators have done since its text was written.
+fn side_effects(
+    socket: &ResolvedPath,
+    review: &EditReview,
+    source: &ApplySource,
+) -> Result<Vec<String>, Failure> {
+    // The author of such a file has seen the present state, or the file has been merged with it.
+    if matches!(source, ApplySource::File { made_from: Some(_), .. }) {
+        return Ok(Vec::new());
+    }
+
+    let is_old_text = matches!(source, ApplySource::Revision(_));
+    let undone =
+        review.overrides.iter().filter(|it| is_old_text || it.effect != OverrideEffect::Begins);
+    let mut effects: Vec<_> = undone.map(|change| change.predicate()).collect();
+
+    if !review.lost_voters.is_empty() {
+        let status = client::status(socket, ANSWER_LIMIT)?;
+        let running = review.lost_voters.iter().filter(|id| status.is_reachable(id.as_str()));
+        effects.extend(running.map(|id| format!("takes the vote of {id}, which is running")));
+    }
+    Ok(effects)
+}
+
 /// Keeps an old text from undoing later decisions. Returns `edited` with the operators' passwords
 /// replaced by those in `present`, the currently committed revision. Also removes revoked
 /// credentials from the text, unless `--readmit` is given, and applies `--keep-overrides`.
@@ -358,7 +394,7 @@ fn protect_present_state(
 ) -> Result<EditedDocument, Failure> {
     let mut edits = edits_to_keep_logins(&edited.document.operators, &present.document.operators);
     if options.keep_overrides {
-        edits.extend(ended_overrides::edits_to_keep(&present.document, &edited.document, console));
+        edits.extend(kept_overrides::edits_to_keep(&present.document, &edited.document, console));
     }
 
     let edited = edited

@@ -6,9 +6,11 @@ use quorate_settings::suggest::same_in;
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Control;
 use crate::command::{
-    CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, WAIT, option, spec, switch,
+    CHANGING, CommandSpec, DENIED, DRY_RUN, Flag, INVALID_EDIT, JSON, Operand, REJECTED, UNDECIDED,
+    UNREACHABLE, WAIT, option, spec, switch,
 };
 use crate::edit::change::Change;
+use crate::edit::review::KEEP_OVERRIDES;
 
 const FOR: Flag = option("for", "TIME", "how long; by default until it is removed");
 
@@ -50,18 +52,29 @@ pub(super) const MAINTENANCE: CommandSpec = CommandSpec {
     flags: &[
         switch("stop", "stop everything that runs as master, on all nodes"),
         FOR,
+        KEEP_OVERRIDES,
+        switch("force", "do not ask before an earlier --stop is cut short"),
         DRY_RUN,
         WAIT,
         JSON,
     ],
     about: "During maintenance, mastership moves only on request. No node takes over\n\
             automatically, even if the master fails. With --for, maintenance ends after\n\
-            that time. cluster.yaml records who set it, and for how long.\n\n\
+            that time. Without it, you get a warning after a day. cluster.yaml records who\n\
+            set it, and for how long.\n\n\
             Use --stop for work on a shared resource. No node then acts as master:\n\
             services, hooks and programs are stopped, and the command succeeds once the\n\
             stop is confirmed. Regardless of --wait, the command waits while the master is\n\
-            stopping, and then at most one minute plus twice dead_after.",
-    exits: CHANGING,
+            stopping, and then at most one minute plus twice dead_after. A later\n\
+            `maintenance on` asks before it ends or shortens that stop.",
+    exits: &[
+        REJECTED,
+        INVALID_EDIT,
+        UNREACHABLE,
+        UNDECIDED,
+        DENIED,
+        (107, "an earlier --stop would be cut short: see --force"),
+    ],
     examples: "quorate maintenance on --for 2h\n\
                quorate maintenance off",
     ..spec("maintenance", Control, "keep mastership where it is", |args| {
@@ -80,6 +93,9 @@ pub fn maintenance(args: &mut Args) -> Result<Change, UsageError> {
         (Some("on"), span) => Change::MaintenanceOn(span),
         (Some("off"), _) if args.has("stop") => {
             return Err(args.error("`off` ends --stop too: omit it"));
+        }
+        (Some("off"), _) if args.has("keep-overrides") => {
+            return Err(args.error("`off` ends the maintenance: omit --keep-overrides"));
         }
         (Some("off"), None) => Change::MaintenanceOff,
         (Some("off"), Some(_)) => {

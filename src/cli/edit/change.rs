@@ -23,6 +23,7 @@ use quorate_settings::address::{Address, with_default_port};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
 use quorate_settings::paths::ResolvedPath;
+use quorate_settings::review::{OverrideChange, override_changes};
 use quorate_settings::suggest::did_you_mean;
 use quorate_settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, entries};
 use quorate_system::clock::{Stopwatch, pause};
@@ -92,8 +93,10 @@ pub struct ChangeFlags {
     /// first.
     pub transfer: bool,
     /// Propose the change even if it appears to leave the cluster without a quorum, and do not
-    /// ask before it removes a maintenance window.
+    /// ask before it removes a maintenance window or ends a stop.
     pub force: bool,
+    /// Leave a maintenance as it is if it stops the services for longer than the new one.
+    pub keeps_overrides: bool,
     /// How long to retry while the cluster cannot decide on the change, for example during an
     /// election.
     pub timeout: Duration,
@@ -106,6 +109,7 @@ impl ChangeFlags {
             dry_run: args.has("dry-run"),
             transfer: args.has("transfer"),
             force: args.has("force"),
+            keeps_overrides: args.has("keep-overrides"),
             timeout: args.duration("wait", DECIDED_WITHIN)?,
             format: args.format(),
         })
@@ -224,6 +228,15 @@ impl PendingChange<'_> {
             return self.confirm_no_effect(console);
         }
 
+        if self.flags.keeps_overrides
+            && let Some(stop) = override_changes(&self.before.document, &edited.document)
+                .iter()
+                .find(|it| it.lifts_stop())
+        {
+            console.note(&format!("note: keeping {}", stop.name));
+            return self.confirm_no_effect(console);
+        }
+
         let checked = self.check_consequences(&edited, console)?;
         if self.flags.dry_run {
             run_plan::refuse_impossible(&self.before.document, &edited.document)?;
@@ -289,19 +302,17 @@ impl PendingChange<'_> {
         let checked = CheckedChange::check_impact(self.socket, old, new, self.flags, console)?;
         review::show_consequences(&review, console);
 
-        // These commands set a new override in place of the old one, so the user is warned if the
-        // old one lasted longer. Other commands end an override only when asked to.
-        if matches!(
-            self.change,
-            Change::MaintenanceOn(_) | Change::Suspend(_) | Change::Standby(..)
-        ) {
-            review::show_ended_overrides(&review, console);
-        }
+        // A new maintenance replaces the old one, whose stop somebody may still rely on. Other
+        // commands change an override only when asked to.
+        let is_maintenance = matches!(self.change, Change::MaintenanceOn(_) | Change::Suspend(_));
+        let lifted = review.overrides.iter().filter(|it| is_maintenance && it.lifts_stop());
+        let side_effects: Vec<_> = lifted.map(OverrideChange::predicate).collect();
+        review::show_side_effects(&side_effects, console);
 
         if !self.flags.dry_run && !self.flags.force {
             let is_removal = matches!(self.edits[..], [YamlEdit::RemoveEntry(..)]);
             let unattended = if is_removal { Unattended::Proceed } else { Unattended::Refuse };
-            review::confirm_lost_windows(&review, unattended, console)?;
+            review::confirm(&review, &side_effects, unattended, console)?;
         }
         Ok(checked)
     }
@@ -382,10 +393,12 @@ impl Change {
             let members = &current.document.config.members;
             self.correct_case(members, console);
             self.keep_port(members);
-            edit(&paths.socket, current, &self, flags, console)?;
+            let edited = edit(&paths.socket, current, &self, flags, console)?;
 
             let is_applied = !flags.dry_run;
-            if is_applied && matches!(self, Self::MaintenanceOn(None)) {
+            let is_unlimited =
+                edited.config.maintenance.as_ref().is_some_and(|it| it.until.is_none());
+            if is_applied && is_unlimited && matches!(self, Self::MaintenanceOn(_)) {
                 console.note("failover is off without a time limit, until quorate maintenance off");
             }
             if is_applied && matches!(self, Self::Suspend(_)) {

@@ -3,7 +3,7 @@
 
 pub mod change;
 pub mod current;
-pub(crate) mod ended_overrides;
+pub(crate) mod kept_overrides;
 pub(crate) mod lock;
 pub mod merge;
 pub mod overrides;

@@ -1,11 +1,12 @@
-//! Presents the review of an edit on the command line, and asks before a maintenance window is lost.
+//! Presents the review of an edit on the command line, and asks before the edit undoes the work of
+//! an operator.
 
 use std::io::{self, IsTerminal};
 
 use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::edited::EditedDocument;
-use quorate_settings::review::{self, EditReview, EndedOverride};
+use quorate_settings::review::{self, EditReview};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 
@@ -14,6 +15,8 @@ use crate::edit::rebase::ask_yes_or_no;
 use crate::terminal::console::Console;
 
 pub const FORCE: Flag = switch("force", "do not ask before a maintenance window is removed");
+pub(crate) const KEEP_OVERRIDES: Flag =
+    switch("keep-overrides", "keep maintenance, standbys and stops as they are");
 
 /// Reviews an edit, and fails if it must not be made.
 pub fn accepted(old: &ClusterDocument, edited: &EditedDocument) -> Result<EditReview, ConfigError> {
@@ -38,9 +41,10 @@ pub fn show_consequences(review: &EditReview, console: &mut Console<'_>) {
     }
 }
 
-pub(crate) fn show_ended_overrides(review: &EditReview, console: &mut Console<'_>) {
-    for EndedOverride { verb, name, .. } in &review.ended_overrides {
-        console.note(&format!("warning: this edit {verb} {name}"));
+/// Prints what the edit does on the side. Each of the `effects` follows the words "this edit".
+pub(crate) fn show_side_effects(effects: &[String], console: &mut Console<'_>) {
+    for effect in effects {
+        console.note(&format!("warning: this edit {effect}"));
     }
 }
 
@@ -52,28 +56,40 @@ pub(crate) enum Unattended {
     Refuse,
 }
 
-/// Asks whether to go on, if the edit removes a maintenance window. Fails if the answer is no.
-pub(crate) fn confirm_lost_windows(
+/// Asks whether to go on, if the edit removes a maintenance window or has `side_effects`, which the
+/// user has been shown. Fails if the answer is no.
+pub(crate) fn confirm(
     review: &EditReview,
+    side_effects: &[String],
     unattended: Unattended,
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
-    let Some(loss) = review.lost_windows.first() else { return Ok(()) };
+    let (question, refusal) = match (side_effects.first(), review.lost_windows.first()) {
+        (None, None) => return Ok(()),
+        (Some(effect), _) => (
+            "This undoes what an operator has done. Go on? [y/N]",
+            Some(format!(
+                "this edit {effect}\n  To accept that, add --force. --keep-overrides keeps \
+                 maintenance, standbys and stops as they are. quorate show prints the present nodes."
+            )),
+        ),
+        (None, Some(loss)) => (
+            "This removes planned maintenance. Go on? [y/N]",
+            matches!(unattended, Unattended::Refuse).then(|| {
+                format!(
+                    "with this edit, {loss}\n  To accept that, add --force. To rename a group and \
+                     keep its windows, use quorate edit."
+                )
+            }),
+        ),
+    };
 
     if io::stdin().is_terminal() {
-        let is_wanted = ask_yes_or_no("This removes planned maintenance. Go on? [y/N]", console)?;
         let declined = || Failure::new(Exit::No, "nothing was changed: declined");
-        return if is_wanted { Ok(()) } else { Err(declined()) };
+        return if ask_yes_or_no(question, console)? { Ok(()) } else { Err(declined()) };
     }
-
-    match unattended {
-        Unattended::Proceed => Ok(()),
-        Unattended::Refuse => {
-            let message = format!(
-                "nothing was changed: with this edit, {loss}\n  \
-                 To accept that, add --force. To rename a group and keep its windows, use quorate edit."
-            );
-            Err(Failure::new(Exit::NeedsForce, message))
-        }
+    match refusal {
+        Some(why) => Err(Failure::new(Exit::NeedsForce, format!("nothing was changed: {why}"))),
+        None => Ok(()),
     }
 }

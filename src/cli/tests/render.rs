@@ -222,6 +222,7 @@ fn maintenance_and_standby_are_shown_with_their_author_start_and_end() {
         by: Some("root@alpha".into()),
         since: Some("2026-11-22T02:00:00Z".into()),
         until: until.map(Into::into),
+        overdue: false,
     };
 
     let report = StatusReport {

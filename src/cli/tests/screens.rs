@@ -116,6 +116,7 @@ fn the_longest_names_and_double_width_characters_fit_the_screen() {
         by: Some(format!("\u{1b}[2J\u{7ba1}\u{7406}@{}", long("n"))),
         since: None,
         until: None,
+        overdue: false,
     };
 
     let mut report = follower();

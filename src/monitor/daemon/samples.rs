@@ -176,7 +176,7 @@ fn finding_sample<'a>(
     // A problem is expected, and so opens no incident, in three cases: the cluster is in
     // maintenance mode, the affected node may be shutting down, or an operator has set an override,
     // such as standby, for that node.
-    let is_expected = status.has_maintenance()
+    let is_expected = (status.has_maintenance() && !finding.is(Code::LongMaintenance))
         || finding.node.as_ref().is_some_and(|id| status.may_be_stopping(id))
         || status.overrides.iter().any(|it| it.node.is_some() && it.node == finding.node);
     // Even a finding that may not open an incident is returned, with `is_cause` false. It can then

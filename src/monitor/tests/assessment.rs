@@ -250,6 +250,16 @@ fn maintenance() -> Vec<OverrideReport> {
     overrides("maintenance", None)
 }
 
+#[test]
+fn a_forgotten_maintenance_opens_an_incident_although_it_is_a_maintenance() {
+    for (overdue, opened) in [(false, 0), (true, 1)] {
+        let mut scene = Scene::changed(|scene| scene.status.overrides = maintenance());
+        scene.status.overrides[0].overdue = overdue;
+        let found = sample(&scene.assessed(), &scene.reports).findings;
+        assert_eq!(found.iter().filter(|it| it.is_cause).count(), opened);
+    }
+}
+
 /// Returns a list with one override (an operator's temporary setting) of the kind `what`.
 fn overrides(what: &str, node: Option<&str>) -> Vec<OverrideReport> {
     vec![OverrideReport {
@@ -258,6 +268,7 @@ fn overrides(what: &str, node: Option<&str>) -> Vec<OverrideReport> {
         by: None,
         since: None,
         until: None,
+        overdue: false,
     }]
 }
 

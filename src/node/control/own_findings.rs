@@ -197,6 +197,7 @@ impl Control {
             next_hops,
             downtime: self.doctor_facts.downtime,
             is_small: !extension::is_full(),
+            has_run: self.fitness.survivors().runs().settled(),
             ..SelfReport::default()
         };
 
@@ -260,11 +261,15 @@ impl Control {
         let hooks = self.hook_findings(status, &view.status);
         let objections = self.objection_findings(&hooks);
         let past = findings_of_past_terms(&view.status, &hooks);
+        let watchdog = self.fitness.watchdog().filter(|_| status.may_lead());
         let others = [
             Vec::from_iter(self.refused_kill()),
             Vec::from_iter(carrier),
             files,
             Vec::from_iter(self.clock_finding()),
+            Vec::from_iter(
+                watchdog.and_then(|it| it.lateness(node, view.status.timing.reset_reach())),
+            ),
             hooks,
             objections,
             past,

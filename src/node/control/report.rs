@@ -271,12 +271,15 @@ fn suspension<'a>(
 /// Returns the temporary overrides in `config`: the maintenance mode first, then each node on
 /// standby.
 pub fn overrides(config: &ClusterConfig) -> Vec<OverrideReport> {
+    const DAY_MS: u64 = 24 * 3600 * 1000;
     let report = |what: &str, node: Option<&NodeId>, entry: &Override| OverrideReport {
         what: what.to_owned(),
         node: node.map(NodeId::to_string),
         by: Some(entry.by.to_string()).filter(|by| !by.is_empty()),
         since: entry.since.map(clock::wall_text_of_seconds),
         until: entry.until.map(clock::wall_text_of_seconds),
+        overdue: entry.until.is_none()
+            && entry.since.is_some_and(|since| clock::wall_ms().saturating_sub(since) > DAY_MS),
     };
 
     let maintenance = config.maintenance.as_ref().map(|entry| report("maintenance", None, entry));

@@ -91,6 +91,10 @@ impl NodeHealth {
         &self.freshness
     }
 
+    pub(crate) fn watchdog(&self) -> Option<&HardwareWatchdog> {
+        self.watchdog.get().map(Arc::as_ref)
+    }
+
     /// Includes the state of the hardware watchdog in future reports. Must be called only once.
     pub fn set_watchdog(&self, watchdog: Arc<HardwareWatchdog>) {
         assert!(self.watchdog.set(watchdog).is_ok(), "a node has one hardware watchdog");

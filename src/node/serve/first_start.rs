@@ -15,7 +15,7 @@ use crossbeam_channel::{Receiver, bounded, select};
 use quorate_network::roll_call::Roll;
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::NodeId;
-use quorate_settings::address::{Address, with_default_port};
+use quorate_settings::address::{Address, is_loopback_address, with_default_port};
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::http::HttpListen;
 use quorate_settings::node::{self, NAME_RULE, NodeSettings, PORT_DEFAULT};
@@ -37,6 +37,7 @@ use quorate_wire::stray_secret::{self, shown};
 use quorate_wire::token::TokenFrom;
 
 use crate::serve::gathering;
+use crate::serve::lasting_state::{self, Reach};
 
 /// The flags that only set a key in node.yaml, each with that key.
 const KEYS: [(&str, &str); 3] = [("listen", "listen"), ("http", "http"), ("may-move", "may_move")];
@@ -292,6 +293,9 @@ fn gather(
         return Err(flags.invalid("peers", &why));
     }
 
+    let is_trial = own.is_loopback() && peers.without(&node).all(|peer| peer.is_loopback());
+    lasting_state::check(paths, if is_trial { Reach::OneMachine } else { Reach::Network })?;
+
     let roll = Roll { node, peers, secret };
     gathering::gather(paths, plan, &roll, &cluster_name(flags)?, flags.token().as_ref())
 }
@@ -327,7 +331,11 @@ fn found(paths: &Paths, mut plan: InitPlan, flags: &ServeFlags) -> Result<StateO
     if let Some(note) = init::leave_loopback(&mut plan) {
         logger::write_now(&note);
     }
-    former_members::refuse_if_dialed(&plan.settings)?;
+    let is_trial = plan.address.as_deref().is_ok_and(is_loopback_address);
+    lasting_state::check(paths, if is_trial { Reach::OneMachine } else { Reach::Network })?;
+    let node = &plan.settings.id;
+    let how_to_join = format!("restart {node} with the token in QUORATE_JOIN");
+    former_members::refuse_if_dialed(&plan.settings, &how_to_join)?;
     founder::found(paths, plan, &name, invited)?;
     Ok(StateOrigin::FirstStart)
 }

@@ -18,12 +18,13 @@ use quorate_storage::daemon_event::DaemonEvent;
 use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
-use quorate_system::watchdog_device::WatchdogDevice;
+use quorate_system::watchdog_device::{WatchdogDevice, fits};
 use quorate_wire::codes::Code;
+use quorate_wire::findings::Finding;
 
 use crate::core::driver::Driver;
 use crate::core::objections::{ObjectionSource, Objections};
-use crate::core::tenants::{ActivationGate, CoreState};
+use crate::core::tenants::ActivationGate;
 use crate::workload::watchdog_policy::{TIMEOUT_UNKNOWN, WatchdogAction, WatchdogPolicy};
 
 /// The pause before a failed ping or disarm is retried.
@@ -45,6 +46,8 @@ struct DeviceState {
     is_for_good: bool,
     /// The timeout of the device, if the kernel reports it.
     timeout: Option<Duration>,
+    /// Whether a check of the device has succeeded, so that the other fields are known.
+    was_inspected: bool,
 }
 
 impl HardwareWatchdog {
@@ -71,6 +74,26 @@ impl HardwareWatchdog {
             }
             None => format!("{state}; the timeout of {path} is unknown"),
         }
+    }
+
+    /// Returns a finding if the device on `node` may fire later than `reach` after the last ping,
+    /// when another node can be master. The device is used nevertheless.
+    pub(crate) fn lateness(&self, node: &str, reach: Duration) -> Option<Finding> {
+        let device_state = self.lock();
+        let timeout = device_state.timeout.unwrap_or(TIMEOUT_UNKNOWN);
+        if !device_state.was_inspected || fits(timeout, reach) {
+            return None;
+        }
+
+        let message = format!("the watchdog of {node} could reset it too late");
+        let detail = format!(
+            ": {} may need twice its timeout of {} s, but a lease covers only {} ms",
+            self.path.display(),
+            timeout.as_secs(),
+            reach.as_millis()
+        );
+        let advice = "shorten its timeout, or raise dead_after; see timing.md";
+        Some(Finding::risk(Code::WatchdogLate, message, advice).with_detail(&detail))
     }
 
     /// Waits up to `timeout` for the device to be disarmed, and returns whether it is. Returns at
@@ -114,9 +137,6 @@ pub(crate) struct WatchdogThread {
     device: Option<WatchdogDevice>,
     /// Why the device cannot be used, as last reported.
     fault: Option<String>,
-    /// Whether a check of the device has succeeded before. It ensures that the warning about a long
-    /// timeout is logged only once.
-    was_inspected: bool,
 }
 
 impl WatchdogThread {
@@ -141,7 +161,6 @@ impl WatchdogThread {
             policy: WatchdogPolicy::default(),
             device: None,
             fault: None,
-            was_inspected: false,
         })
     }
 
@@ -152,7 +171,7 @@ impl WatchdogThread {
             let now = clock::now();
             match self.policy.next_action(now, &core_state) {
                 WatchdogAction::Idle(span) => self.pause(span),
-                WatchdogAction::Inspect => self.inspect(now, &core_state),
+                WatchdogAction::Inspect => self.inspect(now),
                 WatchdogAction::Arm => self.arm(now),
                 WatchdogAction::Ping => self.ping(now),
                 WatchdogAction::Grant(term) => {
@@ -179,7 +198,7 @@ impl WatchdogThread {
     }
 
     /// Checks whether the device can be armed, and passes the result to the policy.
-    fn inspect(&mut self, now: Moment, core_state: &CoreState) {
+    fn inspect(&mut self, now: Moment) {
         let facts = match self.try_out(now) {
             Ok(facts) => facts,
             Err(fault) => return self.refuse(now, fault),
@@ -190,6 +209,7 @@ impl WatchdogThread {
 
         let mut device_state = self.watchdog.lock();
         device_state.timeout = facts.timeout;
+        device_state.was_inspected = true;
         device_state.is_for_good = facts.is_for_good;
         drop(device_state);
 
@@ -197,19 +217,6 @@ impl WatchdogThread {
         if self.fault.take().is_some() {
             log::info!("{} can be armed", self.watchdog.path.display());
         }
-
-        // Warn once if the device would fire only after the lease has ended, because its timeout is
-        // too long. The device is used nevertheless.
-        if !self.was_inspected && !self.policy.is_in_time(core_state) {
-            log::warn!(
-                "{} fires {} s after the last ping, or after twice that if the daemon dies in \
-                 between, but a lease covers only {} ms: another node may act before it fires",
-                self.watchdog.path.display(),
-                timeout.as_secs(),
-                core_state.reach.as_millis(),
-            );
-        }
-        self.was_inspected = true;
     }
 
     /// Reads the attributes of the device. Unless the device is already known to work, also arms

@@ -43,10 +43,11 @@ use quorate_system::clock;
 use quorate_system::logger::repeated;
 use quorate_system::thread::lock;
 use quorate_wire::codes::Code;
-use quorate_wire::jobs::{JobChange, JobVerdict};
+use quorate_wire::jobs::{JobChange, JobCommand, JobVerdict};
 use quorate_wire::markers::{SLOT_CLAIMED, SLOT_STARTED};
 
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
+use crate::workload::job_commands::JobCommands;
 
 /// The pause after an attempt to commit, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -69,6 +70,7 @@ struct Table {
     /// The number of claims so far. It makes each `RunId` unique within a term.
     count: u64,
     entries: BTreeMap<RunId, Entry>,
+    commands: JobCommands,
 }
 
 /// The progress of one claim on this node.
@@ -252,6 +254,7 @@ impl JobSession {
         &mut self,
         driver: &Driver,
         claim: &Claim,
+        command: Option<JobCommand>,
         granted: Option<Term>,
         awaited: Option<&str>,
     ) -> JobVerdict {
@@ -270,6 +273,15 @@ impl JobSession {
 
         match record.state_of(claim, wall_now()) {
             SlotState::Closed => {
+                let commands = &mut lock(&self.local.table).commands;
+                if command.is_some_and(|it| commands.is_second_line(record, claim, &it)) {
+                    return JobVerdict::Refused(format!(
+                        "not started: another command has run under this name for the slot {}. \
+                         Give each command its own name after --once",
+                        time(claim.slot.from)
+                    ));
+                }
+
                 // The job may not run in this time slot. Either it has already run in the slot, or
                 // it has run in an overlapping slot of another length (`--per`).
                 let Some(slot) = record.displacing(claim) else { return JobVerdict::Done };
@@ -292,6 +304,9 @@ impl JobSession {
                 // committed the start of the job.
                 let Some(term) = granted else { return JobVerdict::Wait };
                 self.queue(claim, term, awaited);
+                if let (Some(id), Some(command)) = (self.id, command) {
+                    lock(&self.local.table).commands.add(id, command);
+                }
                 JobVerdict::Wait
             }
             SlotState::Behind(floor) => JobVerdict::Refused(format!(
@@ -411,7 +426,11 @@ impl JobUpkeep {
         }
 
         // Forget the ended runs whose results are committed.
-        lock(&local.table).entries.retain(|id, _| !ended.contains(id) || is_running(record, *id));
+        let mut table = lock(&local.table);
+        let Table { entries, commands, .. } = &mut *table;
+        entries.retain(|id, _| !ended.contains(id) || is_running(record, *id));
+        commands.retain(|id| entries.contains_key(&id) || record.run(id).is_some());
+        drop(table);
 
         // Only the master commits, and only if the local claims and results change the record.
         //

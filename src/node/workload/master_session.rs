@@ -189,6 +189,7 @@ impl MasterSession {
         // Add the client to the list of connected programs. Its name is not known yet, and arrives
         // later in its `Kept` message.
         survivors.programs().set(id, None);
+        survivors.runs().connect(id);
         let tracked_run = client.map(TrackedRun::of);
         let job = JobSession::new(survivors.jobs());
         let driver = Arc::clone(driver);
@@ -478,6 +479,7 @@ impl MasterSession {
         self.is_service_runner = run.is_service_runner;
         if run.is_service_runner {
             self.survivors.programs().remove(self.id);
+            self.survivors.runs().ignore(self.id);
         }
 
         // Look for the client's supervisor process. Skip that for a service runner that has nothing
@@ -497,7 +499,9 @@ impl MasterSession {
     /// Handles a request about a job (`quorate run --once`), and sends the answer.
     fn answer_job(&mut self, stream: &UnixStream, step: JobStep) -> Result<(), ControlFrameError> {
         let response = match step {
-            JobStep::Claim { claim, grace_ms, awaits_services, started_by } => {
+            JobStep::Claim { claim, grace_ms, awaits_services, started_by, command } => {
+                self.survivors.runs().ignore(self.id);
+
                 // Tell the driver how long a planned stop of the master must wait for the job. Do
                 // this before the job's start is committed, because a stop may begin at any time.
                 // While this stop time is set, the node also does not hand mastership back to a
@@ -514,7 +518,8 @@ impl MasterSession {
                     Some(_) | None => None,
                 };
 
-                let verdict = self.job.claim(&self.driver, &claim, granted, awaited.as_deref());
+                let verdict =
+                    self.job.claim(&self.driver, &claim, command, granted, awaited.as_deref());
                 Response::Job { verdict, awaited: awaited.filter(|_| self.job.is_held()) }
             }
             JobStep::Ended(end) => {
@@ -567,6 +572,7 @@ impl Drop for MasterSession {
         self.survivors.record().remove_client(self.client_id);
         self.survivors.set_uncontained(self.id, None);
         self.survivors.programs().remove(self.id);
+        self.survivors.runs().disconnect(self.id);
         self.driver.unregister_program(self.id);
     }
 }

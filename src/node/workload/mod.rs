@@ -7,6 +7,8 @@ pub(crate) mod crashed_master;
 pub(crate) mod failing_programs;
 pub mod hardware_watchdog;
 pub(crate) mod jobs;
+pub(crate) mod job_commands;
+pub(crate) mod run_presence;
 pub mod leftovers;
 pub(crate) mod master_session;
 pub mod reaper;

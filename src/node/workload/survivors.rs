@@ -15,6 +15,7 @@ use quorate_system::thread::lock;
 use crate::core::objections::{ObjectionSource, Objections};
 use crate::core::tenants::TenantId;
 use crate::workload::jobs::LocalJobs;
+use crate::workload::run_presence::RunPresence;
 use crate::workload::run_record::RunRecord;
 use crate::workload::usual_programs::ConnectedPrograms;
 
@@ -44,6 +45,7 @@ pub(crate) struct Survivors {
     processes: SharedSnapshot,
     record: RunRecord,
     programs: ConnectedPrograms,
+    runs: RunPresence,
     jobs: Arc<LocalJobs>,
     /// The programs that have no control group.
     uncontained: Mutex<BTreeMap<TenantId, String>>,
@@ -58,6 +60,7 @@ impl Survivors {
             processes: SharedSnapshot::default(),
             record: RunRecord::default(),
             programs: ConnectedPrograms::default(),
+            runs: RunPresence::default(),
             jobs: Arc::default(),
             uncontained: Mutex::default(),
         }
@@ -82,6 +85,10 @@ impl Survivors {
     /// Returns the list of the clients that are connected to this daemon.
     pub(crate) fn programs(&self) -> &ConnectedPrograms {
         &self.programs
+    }
+
+    pub(crate) fn runs(&self) -> &RunPresence {
+        &self.runs
     }
 
     /// Returns the claims and runs of this node's jobs (`quorate run --once`).

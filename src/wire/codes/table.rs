@@ -893,9 +893,18 @@ codes! {
             "The daemon may open too few files, or lock too little memory.",
             "Raise LimitNOFILE or LimitMEMLOCK, or `ulimit -n` and `ulimit -l`, for its service.";
         ProgramNotRunning = "program-not-running":
-            "A node that may be master has fewer programs under quorate run --restart than usual.",
+            "A node that may be master has fewer programs under quorate run --restart than usual, \
+             or the master has no quorate run while another node has one.",
             "Start the program's service on every node. If it was removed on purpose, run quorate \
              forget-programs on the master.";
+        LongMaintenance = "long-maintenance":
+            "A maintenance without an end has lasted for more than a day. It hides outages, and \
+             prevents a failover.",
+            "Run quorate maintenance off, or give it an end with --for.";
+        WatchdogLate = "watchdog-late":
+            "The timeout of the hardware watchdog is too long for the lease, so another node may act \
+             as master before the reset.",
+            "Shorten the timeout, or raise dead_after: see timing.md.";
         ProgramDown = "program-down":
             "A program of quorate run --restart kept failing, and has not worked since.",
             "Read the log of its quorate run on the node that the message names.";

@@ -143,7 +143,7 @@ fn apply_replaces_one_voter_with_another_in_steps_and_prints_the_steps() {
 
     let steps = ["step 1 of 2: delta becomes a voter", "step 2 of 2: charlie is removed"];
     let dry = cluster.node("bravo").ask(&["apply", file, "--dry-run"]);
-    let done = cluster.node("bravo").ask(&["apply", file, "--wait", "60s"]);
+    let done = cluster.node("bravo").ask(&["apply", file, "--force", "--wait", "60s"]);
     for step in steps {
         assert!(dry.stderr.contains(step), "{}", dry.stderr);
         assert!(done.stderr.contains(step), "{}", done.stderr);

@@ -1,88 +1,157 @@
-//! Tests of edits that end a maintenance, a standby or a service stop as a side effect.
+//! Tests of edits that would undo an operator's work as a side effect: a maintenance, a standby, a
+//! service stop or the addition of a voter.
 
 use std::fs;
 
 use crate::support::cluster::Cluster;
+use crate::support::command::Outcome;
 use crate::support::node::Node;
 
-/// Runs a command that must succeed. Returns its warnings about overrides, without their authors.
-fn ended_by(node: &Node, line: &str) -> Vec<String> {
-    let outcome = node.ask(&line.split(' ').collect::<Vec<_>>());
-    assert_eq!(outcome.code, 0, "{line}: {}", outcome.stderr);
-    let warnings = outcome.stderr.lines().filter_map(|it| it.strip_prefix("warning: this edit "));
-    warnings.map(|it| it.split(',').next().unwrap().to_owned()).collect()
+const NEEDS_FORCE: i32 = 107;
+
+fn ask(node: &Node, line: &str) -> Outcome {
+    node.ask(&line.split(' ').collect::<Vec<_>>())
 }
 
-/// Writes the first cluster.yaml with `addition` to a file, and returns the command that applies it.
-fn apply_with(node: &Node, addition: &str) -> String {
+fn text_of(node: &Node) -> String {
+    ask(node, "show").printed()
+}
+
+/// Runs a command that must succeed without a warning about its side effects.
+fn assert_silent(node: &Node, line: &str) {
+    let outcome = ask(node, line);
+    assert_eq!(outcome.code, 0, "{line}: {}", outcome.stderr);
+    assert!(!outcome.stderr.contains("this edit"), "{line}: {}", outcome.stderr);
+}
+
+/// Runs a command that must be refused, and must name `effects` and both ways on.
+fn assert_refused(node: &Node, line: &str, effects: &[&str]) {
+    let before = text_of(node);
+    ask(node, line).refused(NEEDS_FORCE, &[effects, &["--force", "--keep-overrides"]].concat());
+    assert_eq!(text_of(node), before, "{line}");
+}
+
+/// Writes `text` to a file, and returns the command that applies it.
+fn apply(node: &Node, text: &str) -> String {
     let path = node.home.join("from-git.yaml");
-    fs::write(&path, node.ask(&["show", "--revision", "1"]).printed() + addition).unwrap();
+    fs::write(&path, text).unwrap();
     format!("apply {}", path.display())
 }
 
 #[test]
-fn apply_warns_of_each_override_that_it_ends_and_keeps_them_on_request() {
+fn apply_ends_an_override_only_by_force_and_keeps_them_on_request() {
     let cluster = Cluster::of(1);
     cluster.await_settled();
     let alpha = &cluster.nodes[0];
-    let stop = apply_with(alpha, "stopped_services: [db]\n");
-    for line in [&stop, "standby alpha", "maintenance on --stop --for 2h"] {
-        assert!(ended_by(alpha, line).is_empty(), "{line}");
+    let first = text_of(alpha);
+    ask(alpha, &(apply(alpha, &format!("{first}stopped_services: [db]\n")) + " --force")).printed();
+    for line in ["standby alpha", "maintenance on --stop --for 2h"] {
+        assert_silent(alpha, line);
     }
 
-    let apply = apply_with(alpha, "# a remark\n");
-    let keep = format!("{apply} --keep-overrides");
-    assert!(ended_by(alpha, &keep).is_empty());
-    let kept = alpha.ask(&["show", "--json"]).printed();
-    assert!(kept.contains("# a remark"));
-    assert!(ended_by(alpha, &keep).is_empty());
-    assert_eq!(alpha.ask(&["show", "--json"]).printed(), kept);
-    assert!(ended_by(alpha, "apply --revision 1 --keep-overrides").is_empty());
-
-    let all = [
+    let from_git = apply(alpha, &format!("{first}# a remark\n"));
+    let effects = [
         "ends the stop of all services for maintenance",
         "ends the standby of alpha",
         "ends the stop of service db",
     ];
-    assert_eq!(ended_by(alpha, "apply --revision 1 --dry-run"), all);
-    assert_eq!(ended_by(alpha, &format!("{apply} --json")), all);
-    assert!(ended_by(alpha, "apply --revision 1 --dry-run").is_empty());
+    assert_refused(alpha, &from_git, &effects);
+    assert_refused(alpha, "apply --revision 1", &effects);
+    ask(alpha, &format!("{from_git} --dry-run")).refused(0, &effects);
+
+    assert_silent(alpha, &format!("{from_git} --keep-overrides"));
+    let kept = text_of(alpha);
+    assert!(
+        ["# a remark", "standby", "stop: true", "db"].iter().all(|it| kept.contains(it)),
+        "{kept}"
+    );
+
+    ask(alpha, &format!("{from_git} --force")).printed();
+    assert_eq!(text_of(alpha), format!("{first}# a remark\n"));
+    assert_silent(alpha, "apply --revision 1");
 }
 
 #[test]
-fn keeping_overrides_still_applies_those_that_the_file_adds() {
+fn an_old_text_brings_an_override_back_only_by_force() {
+    let cluster = Cluster::of(1);
+    cluster.await_settled();
+    let alpha = &cluster.nodes[0];
+    let first = text_of(alpha);
+    assert_silent(alpha, "maintenance on --stop");
+    let saved = text_of(alpha) + "stopped_services: [db]\n# a remark\n";
+    assert_silent(alpha, "maintenance off");
+
+    let stop = "brings back the stop of all services";
+    assert_refused(alpha, "apply --revision 2", &[stop]);
+    assert_refused(alpha, &apply(alpha, &saved), &[stop, "brings back the stop of service db"]);
+    assert_silent(alpha, &(apply(alpha, &saved) + " --keep-overrides"));
+    let kept = text_of(alpha);
+    assert!(
+        kept.contains("# a remark") && !kept.contains("maintenance:") && !kept.contains("[db]")
+    );
+
+    // Somebody has written this one by hand.
+    assert_silent(alpha, &apply(alpha, &format!("{first}maintenance: true\n")));
+}
+
+#[test]
+fn a_second_maintenance_cuts_a_stop_short_only_by_force() {
     let cluster = Cluster::of(1);
     cluster.await_settled();
     let alpha = &cluster.nodes[0];
 
-    for addition in [
-        "maintenance: true\nstopped_services: [db]\n",
-        "maintenance: false\nstopped_services: [web]\n",
-    ] {
-        assert!(ended_by(alpha, &(apply_with(alpha, addition) + " --keep-overrides")).is_empty());
+    for line in
+        ["standby alpha", "standby alpha --for 1h", "maintenance on", "maintenance on --for 1h"]
+    {
+        assert_silent(alpha, line);
     }
-    assert_eq!(
-        ended_by(alpha, "apply --revision 1"),
-        ["ends the maintenance", "ends the stop of service db", "ends the stop of service web"]
-    );
+    assert_silent(alpha, "maintenance on --stop --for 2h");
+    assert_refused(alpha, "maintenance on --stop --for 1h", &["shortens the stop of all services"]);
+    assert_refused(alpha, "maintenance on --for 3h", &["ends the stop of all services"]);
+
+    let stopped = text_of(alpha);
+    assert_silent(alpha, "maintenance on --for 3h --keep-overrides");
+    assert_eq!(text_of(alpha), stopped);
+    ask(alpha, "maintenance on --force").printed();
+    assert!(!text_of(alpha).contains("stop: true"));
+
+    for line in ["maintenance on --stop", "maintenance off", "online alpha"] {
+        assert_silent(alpha, line);
+    }
 }
 
 #[test]
-fn a_repeated_override_warns_only_if_it_restricts_less() {
+fn apply_takes_the_vote_of_a_running_node_only_by_force() {
+    let mut cluster = Cluster::of(3);
+    cluster.await_settled();
+    cluster.make_master("alpha");
+    let alpha = &cluster.nodes[0];
+    let text = text_of(alpha);
+    let without_charlie: Vec<_> = text.lines().filter(|line| !line.contains("charlie")).collect();
+    let line = apply(alpha, &(without_charlie.join("\n") + "\n"));
+    assert_refused(alpha, &line, &["takes the vote of charlie, which is running"]);
+    assert_refused(alpha, &format!("{line} --keep-overrides"), &["charlie"]);
+
+    cluster.stop("charlie");
+    cluster.until("alpha misses charlie", |view| {
+        (!crate::support::cluster::report(view, "alpha")?.is_reachable("charlie")).then_some(())
+    });
+    assert_silent(&cluster.nodes[0], &line);
+}
+
+#[test]
+fn a_maintenance_without_an_end_is_a_risk_after_a_day() {
     let cluster = Cluster::of(1);
     cluster.await_settled();
+    let alpha = &cluster.nodes[0];
+    let is_risk = || ask(alpha, "status --json").stdout.contains("long-maintenance");
+    let first = text_of(alpha);
+    assert_silent(alpha, "maintenance on");
+    assert!(!is_risk());
 
-    for (line, warning) in [
-        ("standby alpha", ""),
-        ("standby alpha --for 1h", "shortens the standby of alpha"),
-        ("online alpha", ""),
-        ("maintenance on --for 1h", ""),
-        ("maintenance on --stop --for 2h", ""),
-        ("maintenance on --stop --for 1h", "shortens the stop of all services for maintenance"),
-        ("maintenance on --for 3h", "ends the stop of all services for maintenance"),
-        ("maintenance on", ""),
-        ("maintenance off", ""),
-    ] {
-        assert_eq!(ended_by(&cluster.nodes[0], line).concat(), warning, "{line}");
-    }
+    let old = format!("{first}maintenance: {{since: \"2020-01-01T00:00:00Z\"}}\n");
+    assert_silent(alpha, &apply(alpha, &old));
+    assert!(is_risk());
+    assert_silent(alpha, "maintenance on --for 30d");
+    assert!(!is_risk());
 }

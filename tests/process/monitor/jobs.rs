@@ -284,8 +284,8 @@ fn a_slot_covered_by_a_run_with_another_period_is_refused_with_the_reason() {
     let fixture = RunCluster::of(1);
     fixture.run("alpha", &ONE_SLOT, &["true"]).printed();
 
-    // The job has already run in this time slot, so the command `false` is not started.
-    assert_eq!(fixture.run("alpha", &ONE_SLOT, &["false"]).code, 0);
+    // The job has already run in this time slot, so the command is not started again.
+    assert_eq!(fixture.run("alpha", &ONE_SLOT, &["true"]).code, 0);
     // The job has run for a time slot of 366 days. Without `--per`, this call asks for a much
     // shorter slot, which lies inside that one. The call must be refused with an explanation.
     fixture
@@ -325,4 +325,21 @@ fn a_job_waits_for_the_master_hook() {
     let hook_log = fixture.shared();
     let seen_by_job = fixture.run("alpha", &ONE_SLOT, &["cat", hook_log.to_str().unwrap()]);
     assert!(seen_by_job.printed().contains("master end"));
+}
+
+/// R333
+#[test]
+fn a_second_command_under_the_name_of_a_job_fails_on_the_master_only() {
+    let fixture = RunCluster::of(3);
+    let [master, follower, _] = fixture.roles();
+    let run = |node: &str, word: &str| fixture.run(node, &ONE_SLOT, &["echo", word]);
+
+    // Two commands meet only within a minute of the clock.
+    eventually("a minute has at least 40 s left", || {
+        (quorate_system::clock::wall_ms() % 60_000 < 20_000).then_some(())
+    });
+    assert_eq!(run(&master, "shop").printed(), "shop\n");
+    run(&master, "mail").refused(TRY_AGAIN, &["another command", "its own name after --once"]);
+    assert_eq!(run(&master, "shop").printed(), "");
+    assert_eq!(run(&follower, &follower).printed(), "");
 }

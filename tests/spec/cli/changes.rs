@@ -15,6 +15,7 @@ const FLAGS: ChangeFlags = ChangeFlags {
     dry_run: false,
     transfer: false,
     force: false,
+    keeps_overrides: false,
     timeout: Duration::from_secs(10),
     format: Format::Text,
 };
@@ -41,6 +42,7 @@ fn node_commands_parse_the_node_its_new_values_and_the_change_flags() {
         dry_run: true,
         transfer: true,
         force: true,
+        keeps_overrides: false,
         timeout: Duration::from_secs(60),
         format: Format::Json,
     };

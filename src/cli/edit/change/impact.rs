@@ -110,7 +110,7 @@ fn refuse_lost_majority(
     status: &StatusReport,
     flags: ChangeFlags,
 ) -> Result<(), Failure> {
-    let have = new.voters().filter(|member| is_reachable(status, member)).count();
+    let have = new.voters().filter(|member| status.is_reachable(member.id.as_str())).count();
     let need = new.majority();
     if have >= need || flags.force {
         return Ok(());
@@ -122,12 +122,6 @@ fn refuse_lost_majority(
         status.node
     );
     Err(Failure::new(Exit::NeedsForce, message))
-}
-
-/// Returns whether `member` is the local node, or a peer from which it receives messages.
-fn is_reachable(status: &StatusReport, member: &Member) -> bool {
-    let id = member.id.as_str();
-    status.node == id || status.peers.iter().any(|peer| peer.heard && peer.id == id)
 }
 
 /// If the change makes the current master ineligible, chooses the node that takes over. Returns
@@ -168,7 +162,7 @@ fn successor(
         member.may_lead()
             && member.standby.is_none()
             && before.is_some_and(Member::may_lead)
-            && is_reachable(status, member)
+            && status.is_reachable(member.id.as_str())
     };
     match new.all().find(can_take_over) {
         Some(member) => Ok(Some(member.id.clone())),

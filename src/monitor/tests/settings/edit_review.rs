@@ -90,7 +90,7 @@ fn going_back_has_the_old_secret_and_leaves_out_what_it_keeps() {
 
     let review = review(&now, &changes::going_back(&yaml_text(&old), &now).unwrap(), NOW_MS);
     assert_eq!(listing(&review.changes), ["changes the contact ops (Webhook)"]);
-    assert_eq!((review.secrets.len(), review.ended_overrides.len()), (1, 0));
+    assert_eq!((review.secrets.len(), review.overrides.len()), (1, 0));
 }
 
 #[test]

@@ -2,4 +2,5 @@
 
 pub(crate) mod failing_programs;
 mod hardware_watchdog;
+mod job_commands;
 pub(crate) mod master_session;

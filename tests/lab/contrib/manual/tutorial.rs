@@ -307,6 +307,41 @@ fn init_start_gives_the_state_to_the_service_user_and_never_creates_a_second_clu
     init("shop").refused(69, &["neither systemd, OpenRC nor runit", "quorate init --from -"]);
 }
 
+/// R312
+#[test]
+fn a_reinstalled_founder_creates_no_cluster_with_init_start() {
+    let Some(network) = Network::of(2) else { return };
+    let machines = network.prefixes().into_iter().map_while(|it| Machine::of("openrc", &it));
+    let Ok([alpha, bravo]) = <[Machine; 2]>::try_from(machines.collect::<Vec<_>>()) else { return };
+    for machine in [&alpha, &bravo] {
+        machine.must("quorate init-files openrc --root /");
+        machine.must("rc-update -u");
+    }
+    let init = "quorate init --cluster shop --name alpha --start";
+    alpha.must(init);
+    let token = alpha.must("quorate invite");
+    bravo.must(&format!("quorate join {} --name bravo --start", token.trim()));
+
+    alpha.order("stop", "quorate");
+    alpha.must("rm -r /var/lib/quorate /etc/quorate");
+    alpha.run(init).refused(78, &["calls it from", "`quorate join TOKEN --start`"]);
+    assert!(!alpha.file("var/lib/quorate/state").exists());
+}
+
+/// R312
+#[test]
+fn an_image_without_its_variables_creates_no_cluster_outside_of_its_volume() {
+    // The files of a lab machine are an overlay, as those of a container are.
+    let Some(machine) = Machine::alone("openrc") else { return };
+    machine.must("install -d -o nobody /home/app /var/lib/quorate");
+    let as_user = "setpriv --reuid nobody --regid nogroup --clear-groups env HOME=/home/app";
+    let serve = "quorate serve --name a --cluster shop --advertise 127.0.0.1";
+    machine
+        .run(&format!("{as_user} {serve}"))
+        .refused(78, &["inside this container", "ENV QUORATE_"]);
+    assert!(!machine.file("home/app/.local").exists());
+}
+
 #[test]
 fn the_readme_shows_only_commands_that_the_tested_guides_contain() {
     // Returns the commands with a prompt in the page at `path`, without their trailing comments.

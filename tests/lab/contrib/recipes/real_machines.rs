@@ -127,6 +127,32 @@ fn a_release_is_deployed_and_rolled_back_through_the_link_without_restarting_a_d
 }
 
 #[test]
+fn a_restart_follows_the_link_that_the_init_file_names_as_its_directory() {
+    side_by_side(["openrc", "systemd"], |init| {
+        let Some(site) = Site::of_one(init) else { return };
+        let machine = &site.machines[0];
+        let file = if init == "systemd" {
+            let drop_in = "[Service]\nWorkingDirectory=/srv/current\n";
+            machine.write("etc/systemd/system/app.service.d/directory.conf", drop_in);
+            "/etc/systemd/system/app.service"
+        } else {
+            machine.write("etc/conf.d/app", "directory=\"/srv/current\"\n");
+            "/etc/init.d/app"
+        };
+        machine.must(&format!("sed -i s,/srv/current/app,./app, {file}"));
+        machine.must("restart-app");
+        machine.must("quorate wait --for master");
+        site.await_release("v1");
+
+        site.link("v2");
+        eventually("the restart is accepted", || {
+            machine.run("quorate service restart main").code == 0
+        });
+        site.await_release("v2");
+    });
+}
+
+#[test]
 fn the_loop_leaves_the_old_release_running_at_a_failure_and_deploys_new_keys_after_the_repair() {
     let Some(site) = Site::of_three() else { return };
     let new_address = "10.99.0.101";

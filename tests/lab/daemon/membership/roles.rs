@@ -18,7 +18,7 @@ fn apply(cluster: &mut Cluster, at: &str, change: impl Fn(&str) -> String) -> Ou
     let body = cluster.node(at).ask(&["show"]).printed();
     let file: PathBuf = cluster.place().join("next.yaml");
     fs::write(&file, change(&body)).unwrap();
-    cluster.node(at).ask(&["apply", file.to_str().unwrap(), "--wait", "60s"])
+    cluster.node(at).ask(&["apply", file.to_str().unwrap(), "--force", "--wait", "60s"])
 }
 
 /// Returns a function that edits the text of cluster.yaml to give the node `name` the role `role`.

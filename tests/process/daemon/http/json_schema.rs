@@ -26,6 +26,8 @@ const NOT_COVERED: &[(&str, &str)] = &[
     ("Monitoring.partly", "while a check is down for some nodes"),
     ("Monitoring.partly_names", "while a check is down for some nodes"),
     ("Monitoring.warning_names", "while a check has a warning"),
+    ("Override.overdue", "after a day"),
+    ("Status.awaits_copy", "while a handover waits for data"),
     ("Status.machines", "while voters share a machine"),
     ("Status.relays", "while one voter is the gateway of another"),
     ("Relay", "while one voter is the gateway of another"),

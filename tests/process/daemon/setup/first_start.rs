@@ -86,6 +86,22 @@ fn a_reinstalled_founder_creates_no_cluster_while_a_member_calls_it() {
 
 /// R312
 #[test]
+fn a_relative_home_founds_no_cluster_with_other_machines() {
+    let place = tempfile::tempdir().unwrap();
+    let enter = ["env", "-C", place.path().to_str().unwrap()];
+    for variables in [
+        "QUORATE_PEERS=a=192.0.2.1,b=192.0.2.2 QUORATE_SECRET=0f3c9a7e51d24b68a0c1e2d3f4b5a697",
+        "QUORATE_CLUSTER=shop QUORATE_ADVERTISE=192.0.2.1",
+    ] {
+        let serve = [QUORATE, "serve", "--name", "a", "--home", "state"];
+        run(&[], enter.into_iter().chain(variables.split(' ')).chain(serve))
+            .refused(78, &["--home is a relative path", "Give an absolute path"]);
+        assert!(!place.path().join("state").exists());
+    }
+}
+
+/// R312
+#[test]
 fn a_probe_of_its_port_does_not_keep_a_node_from_creating_a_cluster() {
     let mut cluster = empty(1);
     let alpha = cluster.node("alpha");

@@ -64,6 +64,13 @@ fn the_watchdog_is_armed_while_the_node_is_master_and_disarmed_on_shutdown() {
     assert!(!pings.contains('V'), "{pings}");
     let status = cluster.node("alpha").ask(&["status"]).printed();
     assert!(status.contains("watchdog   armed; "), "{status}");
+    // The timeout of a FIFO is unknown, and is taken to be a minute.
+    assert!(status.contains("the watchdog of alpha could reset it too late"), "{status}");
+    cluster.node("alpha").ask(&["set", "timing.dead_after=5m", "timing.heartbeat=2s"]).printed();
+    let alpha = &cluster.nodes[0];
+    cluster.until("the timeout fits", |_| {
+        (!alpha.ask(&["status"]).stdout.contains("too late")).then_some(())
+    });
 
     cluster.stop("alpha");
     let bytes = reader.bytes();
