@@ -210,8 +210,11 @@ fn a_first_service_file_runs_after_a_reload_and_moves_nothing() {
         let Some(cluster) = InitCluster::new() else { return };
         let machine = &cluster.machines[index];
         cluster.move_service_to(index);
-        let term =
-            || machine.must("quorate status --json | grep -o '\"term\": *[0-9]*' | head -n 1");
+        let term = || {
+            let status = machine.must("quorate status --json");
+            let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+            status["term"].as_u64().unwrap()
+        };
         let before = term();
 
         machine.must("mkdir /etc/quorate/services");

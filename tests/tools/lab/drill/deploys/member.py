@@ -21,7 +21,7 @@ class Member(Node):
         super().__init__(program, SRV / name, name, machine.address)
         self.machine, self.peers, self.has_power = machine, peers, True
         self.has_answered = False
-        self.places = ["--home", f"./{HOME}"]
+        self.places = ["--home", self.home / version.folder / HOME]
         self.install(version)
         # What the daemon was last started with. `version` is what it would be started with now.
         self.started_with = version
@@ -56,7 +56,8 @@ class Member(Node):
         words = [*version.keys, "--", *version.command]
         self.service = ["--name", self.name, *(it.replace(CURRENT, str(self.home / "current")) for it in words)]
 
-        # Commands find the daemon through its folder, but do not get its variables.
+        # Commands get the daemon's folder, but not its variables.
+        self.places = ["--home", self.home / version.folder / HOME]
         shell = [*self.machine.prefix, "env", "-C", self.home / version.folder]
         self.prefix = [*shell, f"QUORATE_SECRET={SECRET}", f"QUORATE_PEERS={self.peers}", *version.variables]
         super().start()

@@ -45,7 +45,7 @@ class Version:
     command: tuple[str, ...] = (APP,)
     variables: tuple[str, ...] = ()
     has_main_yaml: bool = False
-    # The daemon's directory, to which its `--home` is relative.
+    # The daemon's directory, which also contains its `--home`.
     folder: str = "first"
 
     @property
