@@ -130,3 +130,17 @@ fn a_position_that_moves_without_writes_proves_no_loss() {
     cluster.assert_only_acting(B, LONG);
     assert_eq!(cluster.status(B).loss, None);
 }
+
+#[test]
+fn an_idle_standby_that_stays_ahead_in_the_epoch_of_the_master_is_not_forked() {
+    let mut cluster = after_crash(100);
+    cluster.run_for(SECOND);
+    let position = Some(EPOCH + 200);
+    let own = Fitness { freshness: position, last_write: position, ..Fitness::default() };
+    cluster.report_fitness(B, own);
+    cluster.run_for(SECOND);
+
+    return_with(&mut cluster, EPOCH + 204);
+    cluster.await_master(A);
+    assert_eq!(cluster.status(A).loss, None);
+}

@@ -141,9 +141,7 @@ impl NodeState {
             }
             Lineage::Foreign => {
                 fork.foreign = Some(position);
-                // A position that the database's own traffic moves too proves no write.
-                let counts_writes = self.fitness.last_write.is_none();
-                if !fork.is_told && counts_writes && self.keeps(Rule::ForkIsLoss) {
+                if !fork.is_told && self.counts_only_writes() && self.keeps(Rule::ForkIsLoss) {
                     let shared = fork.shared;
                     self.report_loss(KnownLoss(position - shared));
                     for fork in forks.values_mut().filter(|fork| fork.shared == shared) {
@@ -171,6 +169,11 @@ impl NodeState {
         if is_skipped_by_epoch || fork.foreign == Some(position) {
             return Lineage::Foreign;
         }
+        // The node is in this master's epoch. An idle standby of PostgreSQL can stay slightly ahead
+        // of its primary there.
+        if fork.next_epoch.is_some() && !self.counts_only_writes() {
+            return Lineage::Master;
+        }
         if position > reached {
             let is_ahead = self.has_measured_since_report_of(id, now);
             return if is_ahead { Lineage::Foreign } else { Lineage::Unknown };
@@ -184,6 +187,12 @@ impl NodeState {
             return Lineage::Foreign;
         }
         Lineage::Master
+    }
+
+    /// Returns whether a higher position proves a write. It does not if the database's own traffic
+    /// moves the position too.
+    fn counts_only_writes(&self) -> bool {
+        self.fitness.last_write.is_none()
     }
 
     /// Returns whether this master's own position is more recent than that of node `id`, which could
