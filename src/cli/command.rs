@@ -221,20 +221,16 @@ pub const UNDECIDED: (u8, &str) = (75, "no decision in time, or unknown outcome;
 pub const NO_ANSWER: (u8, &str) = (75, "the daemon did not answer: try again");
 pub const DENIED: (u8, &str) = (77, "permission denied, or untrusted control socket");
 
+pub(crate) const INVALID_FILE: (u8, &str) = (65, "not a valid cluster.yaml; see the message");
+pub(crate) const NO_FILE: (u8, &str) = (66, "FILE does not exist, or is not a regular file");
 /// The exit codes that have the same meaning in every command that uses them.
 pub const SHARED_EXITS: &[(u8, &str)] =
     &[REJECTED, INVALID_EDIT, UNREACHABLE, OUTPUT_FAILED, UNDECIDED, NO_ANSWER, DENIED];
 /// The exit codes of commands that only query the daemon.
 pub const QUERYING: &[(u8, &str)] = &[UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED];
 /// The exit codes of commands that submit a complete cluster.yaml.
-pub const EDITING: &[(u8, &str)] = &[
-    REJECTED,
-    (65, "not a valid cluster.yaml; see the message"),
-    (66, "FILE does not exist, or is not a regular file"),
-    UNREACHABLE,
-    UNDECIDED,
-    DENIED,
-];
+pub const EDITING: &[(u8, &str)] =
+    &[REJECTED, INVALID_FILE, NO_FILE, UNREACHABLE, UNDECIDED, DENIED];
 /// The exit codes of commands that make one specific change to cluster.yaml.
 pub(super) const CHANGING: &[(u8, &str)] = &[
     REJECTED,

@@ -24,8 +24,8 @@ use quorate_wire::control::EditReport;
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Control;
 use crate::command::{
-    CommandSpec, DENIED, JSON, Operand, Parsed, REBASE, REJECTED, UNDECIDED, UNREACHABLE, WAIT,
-    action, option, spec, switch,
+    CommandSpec, DENIED, INVALID_FILE, JSON, NO_FILE, Operand, Parsed, REBASE, REJECTED, UNDECIDED,
+    UNREACHABLE, WAIT, action, option, spec, switch,
 };
 use crate::edit::current::CurrentDocument;
 use crate::edit::kept_overrides;
@@ -69,8 +69,8 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
             it removes a maintenance window.",
     exits: &[
         REJECTED,
-        (65, "not a valid cluster.yaml; see the message"),
-        (66, "FILE does not exist, or is not a regular file"),
+        INVALID_FILE,
+        NO_FILE,
         UNREACHABLE,
         UNDECIDED,
         DENIED,

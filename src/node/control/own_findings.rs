@@ -261,7 +261,7 @@ impl Control {
         let hooks = self.hook_findings(status, &view.status);
         let objections = self.objection_findings(&hooks);
         let past = findings_of_past_terms(&view.status, &hooks);
-        let watchdog = self.fitness.watchdog().filter(|_| status.may_lead());
+        let watchdog = if status.may_lead() { self.fitness.watchdog() } else { None };
         let others = [
             Vec::from_iter(self.refused_kill()),
             Vec::from_iter(carrier),

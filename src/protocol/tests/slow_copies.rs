@@ -64,7 +64,8 @@ fn a_copy_that_is_not_being_fed_is_refused_before_anything_stops() {
     for (stalled_for, answered_within) in [(1, 25), (30, 2)] {
         let mut cluster = busy(Failback::Never);
         cluster.run_for(SECOND * stalled_for);
-        let (term, asked_at) = (cluster.term(A), cluster.now());
+        let term = cluster.term(A);
+        let asked_at = cluster.now();
 
         let answer = cluster.ask(A, transfer_to(B));
         assert!(matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::DataBehind { .. })));

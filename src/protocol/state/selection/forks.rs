@@ -132,7 +132,10 @@ impl NodeState {
         let Some(peer) = self.peers.heard(id, now, self.dead_after()) else { return };
         let is_following =
             peer.presence.term == self.term() && peer.presence.follows.as_ref() == Some(&self.me);
-        let Some(position) = peer.presence.freshness.filter(|_| is_following) else { return };
+        if !is_following {
+            return;
+        }
+        let Some(position) = peer.presence.freshness else { return };
         let Some(fork) = forks.get_mut(id) else { return };
 
         match self.lineage(id, fork, position, reached, now) {
