@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::cluster_timing::{DEAD_AFTER_MS, STOP_MS};
 use crate::support::hooked_cluster::HookedCluster;
-use crate::support::jobs::ONE_SLOT;
+use crate::support::jobs::{JOB, ONE_SLOT};
 use crate::support::polling::eventually;
 use crate::support::rejoining::try_status;
 use crate::support::run_cluster::RunCluster;
@@ -188,9 +188,10 @@ fn an_overlapping_slot_is_skipped_and_the_jobs_beat_check_gets_each_result() {
 
     // A repeated call within the same time slot starts nothing and exits with 0. So retry until the
     // next one-second slot has begun. The third skipped slot causes the alert.
+    let same_command = ["sh", "-c", JOB, fixture.cluster.place().to_str().unwrap()];
     for _ in 0..3 {
         let skipped = eventually("the next slot begins", || {
-            Some(fixture.run("alpha", &flags, &["false"])).filter(|it| it.code != 0)
+            Some(fixture.run("alpha", &flags, &same_command)).filter(|it| it.code != 0)
         });
         skipped.refused(TRY_AGAIN, &["job invoices: ", "was skipped"]);
     }
