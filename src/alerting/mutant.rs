@@ -25,6 +25,8 @@ pub enum MonitorRule {
     /// M3: a node that has recently become unable to vote counts as a vote against a recovery,
     /// unless its last probe succeeded.
     MissingNode,
+    /// M3: a tie ends an outage if all assigned nodes are able to vote.
+    TieEndsOutage,
     /// M4: an unknown state does not open an outage.
     UnknownIsSilent,
     /// M5: a check that fails while one of its dependencies is down opens no incident.
@@ -257,6 +259,8 @@ pub enum MonitorRule {
     OwnMachine,
     /// M33: a program that is not running yet just after the boot of one node is no outage.
     BootingMachine,
+    /// M33: a new failure on a silenced node's own machine is no vote.
+    SilencedMachine,
     /// M34: a check that stays `partly` gets a warning.
     LastingPartly,
     /// M34: checks that became `partly` at about the same time get their warnings together.
@@ -267,6 +271,12 @@ pub enum MonitorRule {
     InferredUplink,
     /// M35: one site is not enough to infer an outage of the uplink.
     SeveralSites,
+    /// M35: sites that have one address count as one site.
+    SeveralAddresses,
+    /// M35: a node remembers the address of a site whose name no longer resolves.
+    LastAddress,
+    /// M35: a refused connection is an answer of a site.
+    RefusalRefutes,
     /// M35: an answer of any site shows that the uplink works.
     SiteRefutes,
     /// M35: a contact that is reached shows that the uplink works.

@@ -1,6 +1,7 @@
 //! Probe results, and the observations in which a node reports them to other nodes.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line, shortened};
@@ -58,9 +59,14 @@ pub struct ProbeResult {
     pub is_own_address: bool,
     /// Whether the target answered at a private address, or on the probing machine (M35).
     pub is_nearby: bool,
+    /// The lowest address of the target's host. In an observation, it is the last known one if the
+    /// name did not resolve (M35).
+    pub address: Option<IpAddr>,
     /// Whether the probe failed because the target's address accepted no connection or sent no
     /// reply (M31). A failed name lookup does not set this flag.
     pub cannot_connect: bool,
+    /// Whether the target's machine has refused the connection (M35).
+    pub is_port_closed: bool,
     /// Whether the probe failed at the target's address, in connecting or later (M31). A failed
     /// name lookup does not set this flag.
     pub is_resolved: bool,
@@ -92,6 +98,10 @@ struct EncodedResult<'a> {
     is_own_address: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_nearby: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<IpAddr>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_port_closed: bool,
     /// Whether the probe could not connect to the target. Only a failure has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cannot_connect: Option<bool>,
@@ -115,6 +125,8 @@ impl Serialize for ProbeResult {
             has_answer: self.has_answer,
             is_own_address: self.is_own_address,
             is_nearby: self.is_nearby,
+            address: self.address,
+            is_port_closed: self.is_port_closed,
             // These two fields describe a failure, so no other outcome sends them.
             cannot_connect: is_failure.then_some(self.cannot_connect),
             is_resolved: is_failure.then_some(self.is_resolved),
@@ -134,6 +146,8 @@ impl From<EncodedResult<'_>> for ProbeResult {
             has_answer: encoded.has_answer,
             is_own_address: encoded.is_own_address,
             is_nearby: encoded.is_nearby,
+            address: encoded.address,
+            is_port_closed: encoded.is_port_closed,
             cannot_connect: encoded.cannot_connect.unwrap_or(false),
             is_resolved: encoded.is_resolved.unwrap_or(encoded.has_answer),
             ..Self::new(outcome, encoded.reason)
@@ -164,7 +178,9 @@ impl ProbeResult {
             has_answer: false,
             is_own_address: false,
             is_nearby: false,
+            address: None,
             cannot_connect: false,
+            is_port_closed: false,
             is_resolved: false,
             keeps_interval: false,
             measurements: Vec::new(),

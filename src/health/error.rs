@@ -60,6 +60,8 @@ pub struct ClientError {
     /// Whether this node has no route to the server's network, so that no packet has reached the
     /// server.
     pub lacks_route: bool,
+    /// Whether the server's machine has refused the connection.
+    pub is_port_closed: bool,
     /// The kind of attempt that failed, such as a TCP connect or a ping. It is set only if the
     /// failure suggests that the server is out of service.
     pub attempt: Option<FailedAttempt>,
@@ -91,6 +93,7 @@ impl ClientError {
             is_limit: false,
             was_sent: false,
             lacks_route: false,
+            is_port_closed: false,
             attempt: None,
         }
     }
@@ -118,7 +121,9 @@ impl ClientError {
         // without an errno, such as a timeout. Any other errno is a problem of this node.
         let local_errno = errno.filter(|errno| !FROM_NETWORK.contains(errno));
         let Some(errno) = local_errno else {
-            return Self { lacks_route, ..Self::remote(format!("{what}: {}", in_words(error))) };
+            let is_port_closed = errno == Some(Errno::CONNREFUSED);
+            let message = format!("{what}: {}", in_words(error));
+            return Self { lacks_route, is_port_closed, ..Self::remote(message) };
         };
 
         let remedy = match errno {

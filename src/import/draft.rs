@@ -8,6 +8,7 @@ use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_protocol::text::one_line;
 use quorate_settings::duration;
 use quorate_settings::host_port::HostPort;
+use quorate_settings::probe_kinds::IDENTIFYING;
 use quorate_settings::spelling::targets::split_login;
 use quorate_settings::yaml_edit::YamlValue;
 
@@ -232,10 +233,16 @@ impl EntryDraft {
         }
     }
 
-    /// Lets an `http` check follow redirects to any host, as the source tool does. Without `expect`
-    /// or `redirects`, an answer from another host would be a warning.
+    /// Lets an `http` check follow redirects to any host, as the source tool does. Without `redirects`
+    /// or a condition that identifies the page, an answer from another host would be a warning.
     pub(super) fn allow_other_hosts(&mut self) {
-        if self.has("http") && !self.has("expect") && !self.has("redirects") {
+        let identifies_page = match self.value_of("expect") {
+            Some(YamlValue::Table(keys)) => {
+                keys.iter().any(|(key, _)| IDENTIFYING.contains(&&**key))
+            }
+            Some(_) | None => false,
+        };
+        if self.has("http") && !identifies_page && !self.has("redirects") {
             self.number("redirects", Some(REDIRECTS));
         }
     }

@@ -462,6 +462,7 @@ pub fn first_document(text: &str, file: &str) -> Result<ClusterDocument, ConfigE
     let nothing = YamlText::read("", file)?;
     let document = normalized(&masks::restored(&user_text(text, file)?, &nothing, file)?, file)?;
     document.zones.check("", &document.source, file, time_zone::is_unknown)?;
+    super::pasted::refuse_new(&document.source, None, file)?;
     Ok(document)
 }
 

@@ -10,7 +10,6 @@ use super::error::{ConfigError, Location};
 use super::yaml;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
-const NO_BREAK: char = '\u{a0}';
 const HINT: &str = "save the file as UTF-8";
 
 /// The maximum size of a settings file, in bytes of UTF-8 (H58).
@@ -72,33 +71,6 @@ fn indented_with_spaces(text: String) -> String {
 fn without_leading_tabs(line: &str) -> String {
     let content = line.trim_start_matches([' ', '\t']);
     line[..line.len() - content.len()].replace('\t', "  ") + content
-}
-
-/// Rejects a no-break space in the indentation of a line, or at either end of what follows its dash
-/// or key. YAML may accept it there, but as a part of a key or a value, so the file would not mean
-/// what it shows.
-pub(super) fn refuse_no_break_spaces(text: &str, file: &str) -> Result<(), ConfigError> {
-    if !text.contains(NO_BREAK) {
-        return Ok(());
-    }
-
-    for (index, line) in text.lines().enumerate() {
-        let line = line.split_once(" #").map_or(line, |(before_comment, _)| before_comment);
-        let content = line.trim_start_matches([' ', '-']);
-        let after_key = content.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
-        let value = after_key.strip_prefix(':').unwrap_or(content).trim_start_matches(' ');
-        let ending = &value[value.trim_end_matches([' ', NO_BREAK]).len()..];
-        let rest = if value.starts_with(NO_BREAK) { value } else { ending.trim_start_matches(' ') };
-        if rest.starts_with(NO_BREAK) && !content.starts_with('#') {
-            let column = line[..line.len() - rest.len()].chars().count() + 1;
-            return Err(ConfigError::new(file, "YAML does not treat a no-break space as a space")
-                .at(Location { line: index + 1, column })
-                .hint(
-                    "retype the spaces in this line; text from web pages often has such spaces",
-                ));
-        }
-    }
-    Ok(())
 }
 
 /// Decodes `bytes` as UTF-8 or UTF-16 and removes the byte-order mark. Line endings and whitespace

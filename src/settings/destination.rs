@@ -1,4 +1,5 @@
-//! Checks that prevent an edit from sending a stored secret to another host.
+//! Checks that prevent an edit from sending a stored secret to another host, or a new one without
+//! encryption.
 //!
 //! A secret is meant for the hosts that its check or contact connects to, and for a proxy that can
 //! read those requests. An edit may send it to another host only if the user also enters the secret
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::YamlText;
+use super::address::is_loopback;
 use super::cluster;
 use super::error::ConfigError;
 use super::keys::{Key, KeyDefault, Mapping, Secrecy, ValueType};
@@ -144,10 +146,43 @@ pub fn refuse_merged_secrets(
     Ok(())
 }
 
-/// Returns whether the check with `entries` sends a secret to its target. The login of a proxy goes
-/// only to the proxy.
-pub(super) fn sends_secret(mapping: &Mapping, entries: &Entries) -> bool {
-    sent_secrets(mapping, entries, &Place::default()).iter().any(|it| it.place.key != "proxy")
+/// Returns whether the check with `entries` sends a secret over the network without encryption.
+pub(super) fn exposes_secret(mapping: &Mapping, entries: &Entries) -> bool {
+    sent_secrets(mapping, entries, &Place::default()).iter().any(|it| it.plain_url.is_some())
+}
+
+/// Fails if the arguments `pairs` of a command, which turn `before` into `after`, let an `http` check
+/// or probe send its first secret without encryption, and do not name the scheme `http://`.
+pub(super) fn refuse_exposed_secrets(
+    mapping: &Mapping,
+    [before, after]: [&Entries; 2],
+    pairs: &[(String, String)],
+) -> Result<(), String> {
+    let secrets = |entries: &Entries| {
+        let mut tree = YamlNode::Table(entries.clone());
+        spelling::of_mapping(mapping, &mut tree);
+        let YamlNode::Table(entries) = tree else { return Vec::new() };
+        sent_secrets(mapping, &entries, &Place::default())
+    };
+    let exposed_before: Vec<_> =
+        secrets(before).into_iter().filter_map(|it| it.plain_url).collect();
+
+    for SentSecret { place, plain_url, hosts, .. } in secrets(after) {
+        let Some(url) = plain_url.filter(|url| !exposed_before.contains(url)) else { continue };
+        let host = hosts.first().map_or("", String::as_str);
+        let names_scheme = |(_, text): &(String, String)| {
+            let text = text.to_ascii_lowercase();
+            text.contains("http://") && text.contains(host)
+        };
+        if !pairs.iter().any(names_scheme) {
+            return Err(format!(
+                "`{}` would go to {host} unencrypted\n  also set `{url}` to the URL with its scheme: \
+                 https://, or http:// if you accept that",
+                place.key
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// A value that is or contains a secret, and the hosts that can read it.
@@ -155,6 +190,8 @@ struct SentSecret {
     place: Place,
     value: YamlNode,
     hosts: Vec<String>,
+    /// The dotted key of the `http` URL to which the secret goes over the network unencrypted.
+    plain_url: Option<String>,
 }
 
 impl SentSecret {
@@ -227,7 +264,15 @@ fn sent_secrets(mapping: &Mapping, entries: &Entries, place: &Place) -> Vec<Sent
 
         let mut secrets = found.in_urls;
         for (place, value) in found.in_requests {
-            secrets.push(SentSecret { place, value, hosts: found.hosts.clone() });
+            secrets.push(SentSecret { place, value, hosts: found.hosts.clone(), plain_url: None });
+        }
+
+        if is_plain_http(entries) {
+            // The login of a proxy goes only to the proxy.
+            let proxy = place.of_key("proxy").key;
+            for secret in secrets.iter_mut().filter(|it| it.place.key != proxy) {
+                secret.plain_url = Some(place.of_key("http").key);
+            }
         }
         return secrets;
     }
@@ -323,7 +368,7 @@ impl Outgoing {
             is_secret_url(key)
         };
         if has_secret {
-            self.in_urls.push(SentSecret { place, value: url.clone(), hosts });
+            self.in_urls.push(SentSecret { place, value: url.clone(), hosts, plain_url: None });
         }
     }
 
@@ -360,6 +405,14 @@ fn is_destination(key: &Key) -> bool {
 
 fn is_secret_url(key: &Key) -> bool {
     matches!(key.secrecy, Secrecy::UrlPath | Secrecy::UnguessableUrlPath)
+}
+
+/// Returns whether `entries` is an `http` check whose requests leave the machine unencrypted.
+fn is_plain_http(entries: &Entries) -> bool {
+    let Some(url @ YamlNode::Text(_)) = get(entries, "http") else { return false };
+    let stays_on_machine =
+        is_loopback(host_of(url).trim_matches(['[', ']'])) && get(entries, "proxy").is_none();
+    !is_encrypted(url, entries) && !stays_on_machine
 }
 
 /// Returns whether the connection to `target` is certain to use TLS. A URL that is read from a file

@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+/// A longer message keeps only this many bytes of its beginning, and as many of its end. It is that
+/// long only if it quotes a huge key or value.
+const MESSAGE_HALF_BYTES: usize = 400;
+
 /// An error in one file, shown as `file:line:column: message`, followed by the hint.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigError {
@@ -22,7 +26,12 @@ pub struct ConfigError {
 impl ConfigError {
     /// Creates an error that refers to the whole file, without a location.
     pub fn new(file: &str, message: impl Into<String>) -> Self {
-        let message = message.into();
+        let mut message = message.into();
+        if message.len() > 2 * MESSAGE_HALF_BYTES {
+            let start = message.floor_char_boundary(MESSAGE_HALF_BYTES);
+            let end = message.floor_char_boundary(message.len() - MESSAGE_HALF_BYTES);
+            message.replace_range(start..end, "…");
+        }
         Self {
             file: file.into(),
             line: None,
@@ -42,6 +51,14 @@ impl ConfigError {
     /// Adds a hint.
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
+    }
+
+    /// Returns the message and the hint, for a text that the user has never seen.
+    pub(super) fn without_place(self) -> String {
+        match self.hint {
+            Some(hint) => format!("{}\n  {hint}", self.message),
+            None => self.message,
+        }
     }
 }
 

@@ -25,6 +25,7 @@ mod command;
 pub mod command_policy;
 pub mod credentials;
 mod decode;
+pub mod pasted;
 pub mod duration;
 pub mod reader;
 pub mod hooks;

@@ -40,11 +40,7 @@ impl MainDefinition {
         let mut pairs = assignment::pairs(service::file().top, keys, None)?;
         pairs.push(("run.command".to_owned(), OWN_PROGRAM.to_owned()));
 
-        // A line number would not help, because the user has never seen this text.
-        let without_place = |ConfigError { message, hint, .. }| match hint {
-            Some(hint) => format!("{message}\n  {hint}"),
-            None => message,
-        };
+        let without_place = ConfigError::without_place;
         let text = service::usual_spelling(&service_edit::added(&pairs)?).map_err(without_place)?;
         service::parse(NAME, &text, "").map_err(without_place)?;
 

@@ -22,7 +22,7 @@
 //! | anything else | replaces or removes the whole value |
 
 use super::assignment;
-use super::destination::refuse_moved_secrets;
+use super::destination::{refuse_exposed_secrets, refuse_moved_secrets};
 use super::keys::{Key, Mapping, Shape, ValueType};
 use super::spelling::{self, Entries, index};
 use super::yaml::YamlNode;
@@ -70,7 +70,8 @@ pub(super) fn merge(
         assign(Some(mapping), entries, &path, value)?;
     }
 
-    refuse_moved_secrets(mapping, [&before, entries], &explicit_keys)
+    refuse_moved_secrets(mapping, [&before, entries], &explicit_keys)?;
+    refuse_exposed_secrets(mapping, [&before, entries], pairs)
 }
 
 /// Returns the dotted key whose whole value is replaced by the argument `path=value`. Any secret

@@ -10,6 +10,9 @@ use super::keys::{
 };
 use super::reader::{Field, Table};
 
+/// The keys of `expect` that tell the right page from a login or parking page of another host.
+pub const IDENTIFYING: [&str; 5] = ["body", "matches", "json", "headers", "redirect"];
+
 pub const TCP_KEY: Key = TEXT
     .format("an address")
     .spelled(Spelling::Address)

@@ -31,7 +31,7 @@ use super::spans::{Spans, Step};
 use super::yaml::YamlNode;
 use super::yaml_edit::{self, YamlValue};
 use super::zones::NamedZones;
-use super::{YamlText, extension, masks, spelling};
+use super::{YamlText, cluster, extension, masks, pasted, spelling};
 
 pub use table::Table;
 
@@ -147,7 +147,8 @@ impl<'a> Source<'a> {
     pub(super) fn table(&self, known: &'static Mapping) -> Result<Table<'_>, ConfigError> {
         self.top.set(known);
         if self.strictness == Strictness::Strict {
-            super::decode::refuse_no_break_spaces(self.typed.text(), self.file)?;
+            let is_cluster_file = std::ptr::eq(known, cluster::file().top);
+            pasted::refuse_unreadable(&self.typed, self.file, is_cluster_file)?;
         }
         if *self.tree() == YamlNode::Nothing {
             let message = "the file is empty, or contains only comments";

@@ -44,6 +44,9 @@ fn secret_bytes(text: &str, secrets: &[String]) -> Vec<bool> {
     index.sort_unstable();
 
     let mut is_secret = vec![false; text.len()];
+    // For each position in the index, the length of the fragment that was last marked from
+    // there. A repetitive secret would otherwise mark the same places again for each of its bytes.
+    let mut marked = vec![0; text.len()];
     let secrets = secrets.iter().map(|secret| secret.trim()).filter(|secret| !secret.is_empty());
     for secret in secrets {
         let common = common_fragments(secret);
@@ -54,6 +57,12 @@ fn secret_bytes(text: &str, secrets: &[String]) -> Vec<bool> {
                 // Mark every occurrence of the fragment in `text`. All occurrences are adjacent in
                 // the sorted index.
                 let first = index.partition_point(|(part, _)| *part < fragment);
+                let is_found = index.get(first).is_some_and(|(part, _)| part.starts_with(fragment));
+                if !is_found || marked[first] == fragment.len() {
+                    continue;
+                }
+                marked[first] = fragment.len();
+
                 let found =
                     index[first..].iter().take_while(|(part, _)| part.starts_with(fragment));
                 for (_, at) in found {

@@ -13,7 +13,7 @@ use quorate_system::time_zone;
 
 use super::cluster::ClusterDocument;
 use super::edited::{EditScope, EditedDocument, Omissions, SideEffect};
-use super::{ConfigError, check, extension};
+use super::{ConfigError, check, extension, pasted};
 
 pub use comparison::{ChangeKind, Rename, SettingChange, changes};
 pub(crate) use comparison::{changes_secret, is_contained};
@@ -73,7 +73,8 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
 
     let unread = extension::refuse_unread_changes(&old.source, &new.source, file);
     let zones = new.zones.check(old.text(), &new.source, file, time_zone::is_unknown);
-    review.refusals.extend([unread.err(), zones.err()].into_iter().flatten());
+    let pasted = pasted::refuse_new(&new.source, Some(&old.source), file);
+    review.refusals.extend([unread, zones, pasted].into_iter().filter_map(Result::err));
 
     let unhiding = match omissions {
         Omissions::Deliberate => None,

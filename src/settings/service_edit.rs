@@ -39,6 +39,8 @@
 //! | steps or probes | anything else | ambiguous |
 
 use super::YamlText;
+use super::destination::refuse_exposed_secrets;
+use super::error::ConfigError;
 use super::keys::{Key, Mapping, Shape};
 use super::merge::{get, items, merge, put};
 use super::service::{ServiceAddress, file, probe_keys};
@@ -46,7 +48,7 @@ use super::spans::{Spans, Step};
 use super::spelling::Entries;
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::{self, YamlValue, changes};
-use super::{assignment, masks};
+use super::{assignment, masks, pasted};
 
 /// The key that lists a service's addresses. It is the only list that gets special treatment, in
 /// `completed_address` and `write_back`.
@@ -58,6 +60,21 @@ pub fn added(pairs: &[(String, String)]) -> Result<String, String> {
     // An argument without a value (`KEY=`) yields an empty list. Leave such keys out of the file.
     let filled = entries.iter().filter(|(_, value)| *value != YamlValue::List(Vec::new()));
     Ok(filled.map(|(key, value)| format_entry(key, value)).collect())
+}
+
+/// Fails if the arguments `pairs`, which have turned the service file `old` into `new`, do not mean
+/// what they seem to: if they send a secret unencrypted, or have pasted characters.
+pub fn review(old: &str, new: &str, pairs: &[(String, String)]) -> Result<(), String> {
+    // An invalid file is reported by its parser.
+    let old = YamlText::read(old, "").ok();
+    let Ok(new) = YamlText::read(new, "") else { return Ok(()) };
+
+    let entries = |text: Option<&YamlText>| match text.map(YamlText::tree) {
+        Some(YamlNode::Table(entries)) => entries.clone(),
+        Some(_) | None => Entries::new(),
+    };
+    refuse_exposed_secrets(file().top, [&entries(old.as_ref()), &entries(Some(&new))], pairs)?;
+    pasted::refuse_new(&new, old.as_ref(), "").map_err(ConfigError::without_place)
 }
 
 /// Applies the `KEY=VALUE` arguments `pairs` to the service file `text`. All other keys and the

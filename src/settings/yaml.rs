@@ -371,8 +371,7 @@ const CANNOT_START: &str = "cannot start any token";
 /// Converts an error of the YAML parser to a `ConfigError`, with its position and a hint about the
 /// likely cause.
 fn explain(text: &str, file: &str, error: &serde_yaml::Error) -> ConfigError {
-    // The parser notices a no-break space only in a later line.
-    if let Err(problem) = super::decode::refuse_no_break_spaces(text, file) {
+    if let Some(problem) = super::pasted::explain_syntax_error(text, file) {
         return problem;
     }
 

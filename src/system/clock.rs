@@ -65,8 +65,7 @@ pub fn wall_text() -> String {
 /// Returns the current wall-clock time plus `later` in the format of cluster.yaml: RFC 3339, UTC,
 /// whole seconds. These strings sort chronologically.
 pub fn wall_seconds(later: Duration) -> String {
-    let since_1970 = Duration::from_nanos(read().wall_ns).saturating_add(later);
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
+    wall_text_of_seconds(wall_ms().saturating_add(later.as_millis().try_into().unwrap_or(u64::MAX)))
 }
 
 /// Formats `wall_ns` nanoseconds since 1970 as RFC 3339, in UTC and with milliseconds.

@@ -86,6 +86,12 @@ pub fn name_of_process() -> Option<String> {
     names.chain(listed).find(|name| named(name).as_ref() == Some(&zone)).map(str::to_owned)
 }
 
+/// Returns whether two names mean the same zone, as `UTC` and `Etc/UTC` do.
+pub fn is_same(name: &str, other: &str) -> bool {
+    let zones = named(name).zip(named(other));
+    name == other || zones.is_some_and(|(one, two)| one == two || (is_utc(&one) && is_utc(&two)))
+}
+
 pub(crate) fn is_utc(zone: &TimeZone) -> bool {
     let mut changes = zone.following(Timestamp::MIN);
     zone.to_offset(Timestamp::MIN).is_zero() && changes.all(|change| change.offset().is_zero())

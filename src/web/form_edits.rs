@@ -87,10 +87,15 @@ fn apply(
     if let Some(name) = &call.body.check
         && let Some(zone) = &call.body.zone
         && let Some(beat) = local_zone::beat_of(edited.document.source.tree(), name)
-        && local_zone::beat_lacks_zone(&beat)
     {
-        let edit = local_zone::edit_of_beat(name, &beat, zone);
-        return Ok(edited.amended(&[edit]).map_err(ChangeError::from)?);
+        let at_beat = |why: String| ApiError {
+            path: ["checks", name, "beat"].map(|key| PathStep::Name(key.to_owned())).into(),
+            ..ApiError::new(422, &why)
+        };
+        let edit =
+            local_zone::edit_of_beat(document.source.tree(), [name, name], &beat, Some(zone));
+        let edit = edit.map_err(at_beat)?;
+        return Ok(edited.amended(edit.as_slice()).map_err(ChangeError::from)?);
     }
     Ok(edited)
 }

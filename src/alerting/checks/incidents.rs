@@ -231,6 +231,7 @@ impl IncidentTracker {
             config,
             reports,
             isolated: &[],
+            silenced: &silences::silenced_nodes(record, config, windows, now.wall),
             outsiders,
             warning_is,
             took_over: self.took_over,
@@ -344,8 +345,9 @@ impl IncidentTracker {
             return;
         }
 
-        // Another incident may already explain why the results are missing.
+        // Another incident, or planned work, may already explain why the results are missing.
         let is_explained = is_blocked
+            || subject.nodes(check).iter().all(|node| evidence.is_silenced_machine(check, node))
             || unwatched::are_nodes_away(record, &evidence, roster, subject, check, windows, now);
         let overdue =
             self.unseen.overdue_reason(record, &evidence, subject, check, is_explained, now);

@@ -1,9 +1,10 @@
 //! Infers an outage of the nodes' own network connection (the *uplink*) in a cluster that has no
 //! uplink check (M35).
 //!
-//! The uplink is down if several sites on the internet have failed, and since then no site has
-//! answered and no contact has been reached. This needs no connection of its own, and delays no
-//! alert: the first alerts are tried as usual, and their failure is the evidence.
+//! The uplink is down if sites at several addresses on the internet have failed, and since then no
+//! site has answered or refused a connection, and no contact has been reached. This needs no
+//! connection of its own, and delays no alert: the first alerts are tried as usual, and their
+//! failure is the evidence.
 //!
 //! | stage | the outages of sites | their alerts |
 //! |---|---|---|
@@ -16,9 +17,10 @@
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_protocol::text::Name;
+use quorate_protocol::text::{Name, REASON_BYTES_MAX, shortened};
 use quorate_protocol::time::WallTime;
 
 use crate::checks::uplink::SETTLING;
@@ -32,13 +34,15 @@ use crate::time::Now;
 /// a second site fails at the default interval, and the contacts are tried.
 const DOUBT_MAX: Duration = Duration::from_secs(120);
 
-const REASON: &str = "no site and no contact answered; `quorate incidents` lists the sites";
+/// The number of failed checks that the reason of the incident names.
+const NAMED_MAX: usize = 5;
 
 /// An open outage of a check whose target is on the internet.
 struct OutsideOutage<'a> {
     /// The index of `incident` in `Record::incidents`.
     index: usize,
     incident: &'a Incident,
+    name: &'a Name,
     check: &'a CheckPolicy,
     /// When the master declared the present failure. The incident of a flapping check is older.
     since: WallTime,
@@ -89,8 +93,8 @@ pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &Repo
         if way_out > uplink.since {
             uplink.ended = Some(now.wall);
         }
-    } else if let Some(Start { began, since }) = start_of_outage(record, config, way_out) {
-        let uplink = record.begin_incident(Subject::Uplink, REASON.into(), now.wall);
+    } else if let Some(Start { began, since }) = start_of_outage(record, config, reports, way_out) {
+        let uplink = record.begin_incident(Subject::Uplink, "".into(), now.wall);
         uplink.first_failure = Some(began);
         uplink.since = since;
         // This alert can only arrive when the outage is over.
@@ -98,11 +102,31 @@ pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &Repo
     }
 
     if is_in_use {
-        let behind = outages_behind(record, config, way_out, now.wall);
+        let behind = outages_behind(record, config, reports, way_out, now.wall);
         let incidents = record.incidents.iter_mut().enumerate();
         for (index, incident) in incidents.filter(|(_, it)| it.ended.is_none()) {
             incident.is_behind_uplink = behind.contains(&index);
         }
+        name_failed_checks(record);
+    }
+}
+
+/// Lets the reason of an open incident about the uplink name the checks that have failed with it.
+fn name_failed_checks(record: &mut Record) {
+    let behind = record.open_incidents().filter(|it| it.is_behind_uplink);
+    let names: BTreeSet<&str> =
+        behind.filter_map(|it| it.subject.check()).map(|it| &**it).collect();
+    if names.is_empty() {
+        return;
+    }
+
+    let mut list = names.iter().take(NAMED_MAX).copied().collect::<Vec<_>>().join(", ");
+    if names.len() > NAMED_MAX {
+        list += &format!(" and {} more", names.len() - NAMED_MAX);
+    }
+    let reason = format!("the nodes probably had no internet connection; these failed: {list}");
+    if let Some(uplink) = record.open_incidents_mut().find(|it| it.subject == Subject::Uplink) {
+        uplink.reason = shortened(reason, REASON_BYTES_MAX).into();
     }
 }
 
@@ -121,12 +145,17 @@ struct Start {
 }
 
 /// Returns when the uplink went down, if the outages in doubt prove that it is down.
-fn start_of_outage(record: &Record, config: &MonitorConfig, way_out: WallTime) -> Option<Start> {
+fn start_of_outage(
+    record: &Record,
+    config: &MonitorConfig,
+    reports: &ReportTable,
+    way_out: WallTime,
+) -> Option<Start> {
     let in_doubt: Vec<_> =
         outside_outages(record, config).filter(|it| it.is_in_doubt(way_out)).collect();
     let since = in_doubt.iter().map(|it| it.since).min()?;
     let began = in_doubt.iter().map(OutsideOutage::began).min()?;
-    if !has_several_sites(in_doubt.iter().map(|it| it.check)) {
+    if !has_several_sites(in_doubt.iter().map(|it| (it.name, it.check)), reports) {
         return None;
     }
 
@@ -161,6 +190,7 @@ fn is_unreachable_since(contact: &ContactState, since: WallTime) -> bool {
 fn outages_behind(
     record: &Record,
     config: &MonitorConfig,
+    reports: &ReportTable,
     way_out: WallTime,
     now: WallTime,
 ) -> BTreeSet<usize> {
@@ -169,7 +199,7 @@ fn outages_behind(
         record.states.get(&Subject::Check(name.clone(), None)).is_some_and(|it| it.is_nearby)
     };
     let outside = config.checks.iter().filter(|(name, _)| !is_nearby(name));
-    if outages.peek().is_none() || !has_several_sites(outside.map(|(_, check)| check)) {
+    if outages.peek().is_none() || !has_several_sites(outside, reports) {
         return BTreeSet::new();
     }
 
@@ -204,7 +234,13 @@ fn outside_outages<'a>(
         let is_outside =
             matches!(check.place, TargetPlace::Site(_) | TargetPlace::Lookup) && !state.is_nearby;
         let since = if incident.is_flapping { *state.changes.last()? } else { incident.since };
-        (is_outside && state.is_failing).then_some(OutsideOutage { index, incident, check, since })
+        (is_outside && state.is_failing).then_some(OutsideOutage {
+            index,
+            incident,
+            name,
+            check,
+            since,
+        })
     })
 }
 
@@ -231,11 +267,28 @@ fn last_way_out(
     answered.chain(reached).max().unwrap_or_default()
 }
 
-/// Returns whether `checks` probe at least two different sites.
-fn has_several_sites<'a>(checks: impl Iterator<Item = &'a CheckPolicy>) -> bool {
-    let mut sites = checks.filter_map(site_of);
-    let Some(first) = sites.next() else { return false };
-    sites.any(|other| other != first) || !keeps(MonitorRule::SeveralSites)
+/// Returns whether `checks` probe at least two sites, which differ in name and in address.
+///
+/// If no node knows the address of a site, its name decides. That is the case behind a proxy, and
+/// when the nodes have started without their uplink, as after a power failure.
+fn has_several_sites<'a>(
+    checks: impl Iterator<Item = (&'a Name, &'a CheckPolicy)>,
+    reports: &ReportTable,
+) -> bool {
+    let mut sites =
+        checks.filter_map(|(name, check)| Some((site_of(check)?, address_of(reports.of(name)))));
+    let Some((first_host, first_address)) = sites.next() else { return false };
+
+    let is_elsewhere = |(host, address): (u32, Option<IpAddr>)| {
+        host != first_host && (address.is_none() || address != first_address)
+    };
+    sites.any(is_elsewhere) || !keeps(MonitorRule::SeveralSites)
+}
+
+/// Returns the lowest address that a node knows for a site.
+fn address_of(reports: &[NodeReport]) -> Option<IpAddr> {
+    let known = reports.iter().filter_map(|it| it.observation.result.address);
+    known.min().filter(|_| keeps(MonitorRule::SeveralAddresses))
 }
 
 /// Returns the hash of the host on the internet that `check` probes, unless the check is paused.
@@ -245,7 +298,9 @@ fn site_of(check: &CheckPolicy) -> Option<u32> {
 }
 
 fn has_answer(report: &NodeReport) -> bool {
-    report.outcome().is_up() || report.observation.result.has_answer
+    let result = &report.observation.result;
+    let has_refused = result.is_port_closed && keeps(MonitorRule::RefusalRefutes);
+    report.outcome().is_up() || result.has_answer || has_refused
 }
 
 fn is_nearby(report: &NodeReport) -> bool {

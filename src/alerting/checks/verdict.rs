@@ -73,7 +73,8 @@ pub(crate) enum CheckVerdict {
 /// │  └─ down
 /// │     └─ fresh_down
 /// │        └─ booting
-/// └─ missing
+/// ├─ missing
+/// └─ silenced
 /// ```
 ///
 /// `is_majority` compares votes with `able` alone. Only `has_recovered` also counts `missing`.
@@ -100,6 +101,9 @@ pub(crate) struct Tally {
     /// The number of `fresh_down` votes from nodes that probe their own machine, and have just
     /// booted. Only a majority of such votes opens an incident (M33).
     pub booting: usize,
+    /// The number of silenced nodes that see a new failure on their own machine. They do not vote
+    /// until their silence ends (M33).
+    pub silenced: usize,
 }
 
 impl Tally {
@@ -115,7 +119,7 @@ impl Tally {
             CheckVerdict::Down
         } else if self.fresh_down > self.booting && check.alerts_if_partly {
             CheckVerdict::PartlyDown
-        } else if self.fresh_down > 0 {
+        } else if self.fresh_down + self.silenced > 0 {
             CheckVerdict::Partly
         } else if self.up > 0 && self.down == 0 {
             CheckVerdict::Up
@@ -127,7 +131,7 @@ impl Tally {
     /// Returns whether the votes are enough to end an outage.
     ///
     /// More than half of the nodes must report a fresh success. Exactly half is enough if one of
-    /// them originally reported the failure.
+    /// them originally reported the failure, or if all assigned nodes are able to vote.
     ///
     /// `missing` counts the nodes that became unable to vote before they saw the target recover.
     /// They count as votes against the recovery, so that merely losing a node cannot end an outage.
@@ -144,15 +148,16 @@ impl Tally {
             return self.fresh_up == self.able + self.missing;
         }
 
-        // None of the nodes that originally reported the failure sees the target up yet. A recovery
-        // then needs successes from a strict majority.
-        if self.recovered == 0 {
+        // None of the nodes that originally reported the failure sees the target up yet. A tie may
+        // then merely result from the loss of a failing node, so a strict majority is needed.
+        let is_complete = self.able == self.assigned && keeps(MonitorRule::TieEndsOutage);
+        if self.recovered == 0 && !is_complete {
             return self.fresh_up * 2 > self.able + self.missing;
         }
 
-        // A node that reported the failure sees the target up again, so successes from half of the
-        // nodes are enough. Nodes that have recently become unable to vote (`missing`) might still
-        // see a failure. Include them in the total only while some voting node does see one.
+        // Successes from half of the nodes are enough. Nodes that have recently become unable to
+        // vote (`missing`) might still see a failure. Include them in the total only while some
+        // voting node does see one.
         let missing = if self.down == 0 { 0 } else { self.missing };
         self.fresh_up * 2 >= self.able + missing
     }
@@ -211,6 +216,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) reports: &'a ReportTable,
     /// The nodes whose own network is down (M3).
     pub(crate) isolated: &'a [Name],
+    /// The nodes that are silenced by name (M33).
+    pub(crate) silenced: &'a [Name],
     /// For each check, the nodes that have never reached its target and therefore have no vote
     /// (M27).
     pub(crate) outsiders: &'a BTreeMap<Name, Vec<Name>>,
@@ -328,6 +335,12 @@ impl<'a> Evidence<'a> {
                         tally.missing += 1;
                     }
                 }
+                // A silence does not end an outage that its node has reported before.
+                Participation::Votes(report)
+                    if !reported_failure && self.is_planned_failure(check, report) =>
+                {
+                    tally.silenced += 1;
+                }
                 Participation::Votes(report) => {
                     tally.able += 1;
                     let is_fresh = report.probed >= decided || !keeps(MonitorRule::FreshReports);
@@ -353,6 +366,18 @@ impl<'a> Evidence<'a> {
             tally.booting = failures.iter().filter(|it| it.observation.probed < booted).count();
         }
         (tally, failures)
+    }
+
+    /// Returns whether `report` is about a failure on the machine of a silenced node (M33).
+    fn is_planned_failure(&self, check: &CheckPolicy, report: &NodeReport) -> bool {
+        !self.vote(report).is_up() && self.is_silenced_machine(check, &report.node)
+    }
+
+    /// Returns whether `node` is silenced, and `check` probes that node's own machine (M33).
+    pub(crate) fn is_silenced_machine(&self, check: &CheckPolicy, node: &Name) -> bool {
+        check.place == TargetPlace::OwnMachine
+            && self.silenced.contains(node)
+            && keeps(MonitorRule::SilencedMachine)
     }
 
     /// Returns how `node` takes part in the vote on `check`, given its latest `report`.

@@ -130,7 +130,9 @@ impl WarningTracker {
             report.outcome() == ProbeOutcome::Down
                 && now.local.since(report.confirmed()) >= context.partly_limit
         };
-        let is_lasting = has_been_partly(state, context.partly_limit, now)
+        // With `alert_partly`, they open an outage instead, once a silence of their node has ended.
+        let is_lasting = !check.alerts_if_partly
+            && has_been_partly(state, context.partly_limit, now)
             && evidence.reports.of(name).iter().any(has_long_failed);
         if !was_raised && !is_lasting && outcomes.all(|it| it != ProbeOutcome::Warning) {
             return Ballot::default();

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
+use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{Incident, Record};
+use crate::record::{Incident, Record, WHOLE_CLUSTER};
 
 /// Returns whether messages about `incident` are suppressed. `windows` lists the checks that are in
 /// a maintenance window from cluster.yaml (N5).
@@ -28,4 +29,19 @@ pub(crate) fn is_name_silenced(
 ) -> bool {
     (windows.contains(name) || record.silence_of(name, now).is_some())
         && keeps(MonitorRule::Silences)
+}
+
+/// Returns the voters that are silenced by name. A silence of everything covers the checks
+/// themselves, whose incidents are then recorded as usual.
+pub(crate) fn silenced_nodes(
+    record: &Record,
+    config: &MonitorConfig,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> Vec<Name> {
+    let is_silenced = |name: &str| is_name_silenced(record, name, windows, now);
+    if is_silenced(WHOLE_CLUSTER) {
+        return Vec::new();
+    }
+    config.watch.voters.iter().filter(|voter| is_silenced(voter)).cloned().collect()
 }

@@ -218,7 +218,7 @@ impl ProbeSchedule {
     pub fn finish(
         &mut self,
         check: &CheckPolicy,
-        result: ProbeResult,
+        mut result: ProbeResult,
         now: Now,
     ) -> Option<&Observation> {
         let began = self.running.take()?;
@@ -277,6 +277,11 @@ impl ProbeSchedule {
             if !has_failed_briefly {
                 confirmed = previous.confirmed;
             }
+        }
+
+        // A server may be the name server of its own sites, so their addresses go with it (M35).
+        if result.address.is_none() && keeps(MonitorRule::LastAddress) {
+            result.address = self.confirmed.as_ref().and_then(|known| known.result.address);
         }
 
         let result =

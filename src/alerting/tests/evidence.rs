@@ -447,7 +447,9 @@ fn the_time_in_which_a_name_does_not_resolve_never_counts_against_the_host() {
 fn a_failure_keeps_its_flags_when_it_is_sent_to_another_node() {
     let unresolved = ProbeResult::new(ProbeOutcome::Down, "");
     let hung = ProbeResult { is_resolved: true, ..unresolved.clone() };
-    let refused = ProbeResult { cannot_connect: true, ..hung.clone() };
+    let address = Some([192, 0, 2, 1].into());
+    let refused =
+        ProbeResult { cannot_connect: true, is_port_closed: true, address, ..hung.clone() };
 
     for failure in [unresolved, hung, refused] {
         let sent = serde_json::to_string(&failure).unwrap();
@@ -484,6 +486,24 @@ fn one_failing_node_of_three_opens_no_outage_while_the_host_reaches_the_target()
 
     world.down_for(0, 20);
     assert_eq!(world.notices_for(0), ["t0000 down"]);
+}
+
+/// M3
+#[test]
+fn an_outage_that_one_of_two_nodes_has_opened_alone_ends_when_the_other_returns() {
+    shows(&[MonitorRule::TieEndsOutage], || {
+        let mut config = config(3, 1, 1);
+        check(&mut config, 0).nodes = [0, 1].map(node_name).into();
+        let mut world = settled(3, config);
+        world.targets[0].hidden_from = vec![0];
+        world.machines[1].is_stopped = true;
+        world.run_for(80);
+        assert_eq!(world.notices_for(0), ["t0000 down"]);
+
+        world.restart(1);
+        world.run_for(60);
+        assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
+    });
 }
 
 /// M3

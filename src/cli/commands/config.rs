@@ -10,6 +10,7 @@ use quorate_runner::files;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::extension::{refuse_fragment, refuse_unread_changes};
 use quorate_settings::node::{self, NodeSettings};
+use quorate_settings::pasted;
 use quorate_settings::paths::{Paths, ResolvedPath};
 use quorate_settings::service::Step;
 use quorate_settings::suggest::is_same;
@@ -115,8 +116,8 @@ fn check_services(config: &Path, console: &mut Console<'_>) -> Result<(), Failur
 /// Validates `text`, which is the content of `file`, and prints the result with any notes.
 ///
 /// `before` is the text that is currently in use, or empty if there is none. It is an error if
-/// `text` introduces a time zone that this machine does not know. Zones that `before` already names
-/// are accepted.
+/// `text` introduces pasted characters, or a time zone that this machine does not know. Those that
+/// `before` already has are accepted.
 fn check(
     file: &Path,
     before: &str,
@@ -130,13 +131,17 @@ fn check(
             [node_check(&node), refused_programs(&node), watchdog_notes(&node)].concat()
         }),
         FileKind::Cluster => ClusterDocument::parse(text, &name).and_then(|document| {
-            if !before.is_empty() {
-                refuse_unread_changes(&YamlText::read(before, &name)?, &document.source, &name)?;
+            let stored = (!before.is_empty()).then(|| YamlText::read(before, &name)).transpose()?;
+            if let Some(stored) = &stored {
+                refuse_unread_changes(stored, &document.source, &name)?;
             }
+            pasted::refuse_new(&document.source, stored.as_ref(), &name)?;
             document.zones.check(before, &document.source, &name, time_zone::is_unknown)?;
 
             let timely = document.sections.warnings_at(clock::wall_ms());
-            let warnings = timely.into_iter().map(as_warning);
+            let tolerated = pasted::refuse_new(&document.source, None, &name).err();
+            let warnings =
+                timely.into_iter().chain(tolerated.map(|it| it.to_string())).map(as_warning);
             Ok(document_notes(&document).into_iter().chain(warnings).collect())
         }),
     };

@@ -235,6 +235,10 @@ impl Conditions {
                 self.not_matches.push(r"^\s*(\[\s*\])?\s*$".into());
             }
             _ if comparison.expects_empty_body() => self.matches.push(r"^(\[\s*\])?$".into()),
+            // Another bound may be meant for the bytes of a page, which no condition counts.
+            (operator, _) if is_whole_body && is_length && operator.contains(['<', '>']) => {
+                return None;
+            }
             _ if is_http(scheme) => self.add_json(comparison)?,
             _ => return None,
         }

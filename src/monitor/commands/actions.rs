@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_alerting::command::MonitorCommand;
+use quorate_alerting::command::{MonitorCommand, SILENCE_MAX};
 use quorate_alerting::notes::{self, NOTE_BYTES_MAX};
 use quorate_alerting::record::{CheckState, NoticeKind};
 use quorate_cli::args::{Args, UsageError};
@@ -74,8 +74,8 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
             A silence of a group or of all checks leaves the other silences as they are.\n\n\
             A schedule in place of --for adds a maintenance window to `silences` in\n\
             cluster.yaml. To remove the window, repeat the command with --end. Unless you\n\
-            name a time zone, dates are in this machine's zone. So is a new schedule, unless\n\
-            cluster.yaml has `time_zone`.",
+            name a zone, all times are in the `time_zone` of cluster.yaml, or else in the\n\
+            zone of this machine.",
     exits: &[REFUSED, (65, "the schedule is invalid"), UNREACHABLE, UNCONFIRMED, DENIED],
     examples: "quorate silence shop --for 2h\n\
                quorate silence shop --end\n\
@@ -96,21 +96,25 @@ fn silence(args: &mut Args) -> Parsed {
         return window::parse(args, check, group);
     }
 
-    // Round the duration of `--for` up to at least 1 ms, because the daemon takes 0 (`END_SILENCE`)
-    // as a request to end the silence.
-    let for_ms = match (window::span(args)?, args.has("end")) {
-        (Some(span), false) => as_ms(span).max(1),
-        (None, true) => END_SILENCE,
-        _ => return Err(args.error("use either --for TIME or --end")),
-    };
+    let times = window::TypedTimes::parse(args)?;
+    if times.has_end() == args.has("end") {
+        return Err(args.error("use either --for TIME or --end"));
+    }
 
-    let command = match group {
-        Some(group) => {
-            MonitorCommand::SilenceGroup { group: group.into(), for_ms, by: String::new() }
-        }
-        None => MonitorCommand::Silence { check: check.map(Into::into), for_ms, by: String::new() },
-    };
-    record(command, args.format())
+    let format = args.format();
+    action(move |paths, console| {
+        // Round the duration up to at least 1 ms, because the daemon takes 0 (`END_SILENCE`) as a
+        // request to end the silence.
+        let span = times.span_from_now(&paths.socket, console)?;
+        let for_ms = span.map_or(END_SILENCE, |span| as_ms(span.min(SILENCE_MAX)).max(1));
+
+        let by = String::new();
+        let command = match group {
+            Some(group) => MonitorCommand::SilenceGroup { group: group.into(), for_ms, by },
+            None => MonitorCommand::Silence { check: check.map(Into::into), for_ms, by },
+        };
+        submit(&paths.socket, command, format, console)
+    })
 }
 
 pub(crate) const BEAT: CommandSpec = CommandSpec {
@@ -193,47 +197,51 @@ fn note(args: &mut Args) -> Result<MonitorCommand, UsageError> {
     }
 }
 
-/// Returns the action that sends `command` to the daemon, which changes the incident record.
-fn record(mut command: MonitorCommand, format: Format) -> Parsed {
-    action(move |paths, console| {
-        let socket = &paths.socket;
-        let mut message = success_message(socket, &command)?;
-        let mut response = ask(socket, MonitorRequest::Record(command.clone()));
+fn record(command: MonitorCommand, format: Format) -> Parsed {
+    action(move |paths, console| submit(&paths.socket, command, format, console))
+}
 
-        // If the daemon refuses the command, the user may have typed a name in the wrong letter
-        // case. Retry with the spelling from the configuration. The name is not corrected in
-        // advance, because as typed it may be the exact name of something else, such as a node or a
-        // service.
-        if let Err(ClientError::Refused(_)) = response
-            && let Some(corrected) = with_corrected_case(socket, &command)
-        {
-            command = corrected;
-            message = success_message(socket, &command)?;
-            response = ask(socket, MonitorRequest::Record(command.clone()));
-        }
+/// Sends `command` to the daemon, which changes the incident record, and prints the outcome.
+fn submit(
+    socket: &ResolvedPath,
+    mut command: MonitorCommand,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Outcome {
+    let mut message = success_message(socket, &command)?;
+    let mut response = ask(socket, MonitorRequest::Record(command.clone()));
 
-        // The master decides which pages show a note.
-        if let MonitorCommand::AddNote { check, text } = &command
-            && response.is_ok()
-            && let Some(pages) = pages_of_note(socket, check.as_deref(), text)
-        {
-            message = describe_audience(&pages);
-        }
+    // If the daemon refuses the command, the user may have typed a name in the wrong letter
+    // case. Retry with the spelling from the configuration. The name is not corrected in
+    // advance, because as typed it may be the exact name of something else, such as a node or a
+    // service.
+    if let Err(ClientError::Refused(_)) = response
+        && let Some(corrected) = with_corrected_case(socket, &command)
+    {
+        command = corrected;
+        message = success_message(socket, &command)?;
+        response = ask(socket, MonitorRequest::Record(command.clone()));
+    }
 
-        // Reports from jobs print nothing on success, because cron mails any output.
-        let is_job_report = matches!(
-            command,
-            MonitorCommand::Beat { .. }
-                | MonitorCommand::JobStart(_)
-                | MonitorCommand::JobLog { .. }
-        );
-        if is_job_report && response.is_ok() && format == Format::Text {
-            return Ok(Exit::Done);
-        }
+    // The master decides which pages show a note.
+    if let MonitorCommand::AddNote { check, text } = &command
+        && response.is_ok()
+        && let Some(pages) = pages_of_note(socket, check.as_deref(), text)
+    {
+        message = describe_audience(&pages);
+    }
 
-        let outcome = response.map(|_| message).map_err(ClientError::into_final);
-        print_outcome(outcome, None, format, console)
-    })
+    // Reports from jobs print nothing on success, because cron mails any output.
+    let is_job_report = matches!(
+        command,
+        MonitorCommand::Beat { .. } | MonitorCommand::JobStart(_) | MonitorCommand::JobLog { .. }
+    );
+    if is_job_report && response.is_ok() && format == Format::Text {
+        return Ok(Exit::Done);
+    }
+
+    let outcome = response.map(|_| message).map_err(ClientError::into_final);
+    print_outcome(outcome, None, format, console)
 }
 
 /// Returns the pages that show the newest note with this `check` and `text`. Returns `None` if the

@@ -429,10 +429,8 @@ impl EntryCommand {
         kinds.find(|kind| typed.iter().any(|(key, _)| key == kind))
     }
 
-    /// Returns the edit that adds a time zone to a typed schedule without one: the zone that the
-    /// check names so far, or else the local one. A schedule that the check has already keeps its
-    /// meaning. `tree` is the parsed cluster.yaml, and `final_name` is the name of the check after
-    /// the other edits.
+    /// Returns the edit that adds a time zone to a typed schedule without one. `tree` is the parsed
+    /// cluster.yaml, and `final_name` is the name of the check after the other edits.
     fn edit_of_zone(
         &self,
         settings: Option<&Monitoring>,
@@ -442,20 +440,7 @@ impl EntryCommand {
         let kind = if self.verb == Verb::Set { self.present_kind(settings) } else { None };
         let pairs = assignment::usual_pairs(self.list.mapping, &self.assignments, kind)?;
         let Some((_, beat)) = pairs.iter().find(|(key, _)| key == "beat") else { return Ok(None) };
-
-        if !local_zone::beat_lacks_zone(beat) {
-            return Ok(None);
-        }
-
-        let stored = local_zone::beat_of(tree, self.name_in(settings));
-        if stored.as_ref() == Some(beat) {
-            return Ok(None);
-        }
-        let zone = match stored.as_deref().and_then(local_zone::zone_of_beat) {
-            Some(zone) => zone.to_owned(),
-            None => local_zone::of_command(tree)?,
-        };
-        Ok(Some(local_zone::edit_of_beat(final_name, beat, &zone)))
+        local_zone::edit_of_beat(tree, [self.name_in(settings), final_name], beat, None)
     }
 
     /// Checks whether `settings` have the entry. A missing entry is an error for `set`, `pause` and

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use quorate_alerting::config::TargetPlace;
 use quorate_alerting::observation::WARNING_SEPARATOR;
 use quorate_cli::query::watch::Printable;
 use quorate_cli::terminal::console::{Console, Format};
@@ -97,6 +98,12 @@ pub(super) fn show(
             "only some nodes reach the target. If the others are not meant to, run:"
         });
         console.note(&format!("  {command}"));
+        if settings.config.checks[name].place == TargetPlace::OwnMachine {
+            console.note(
+                "If the target follows the master, that is wrong after the next failover: probe the \
+                 address of its service instead.",
+            );
+        }
     }
     Ok(())
 }

@@ -33,12 +33,7 @@ impl Printable for ChecksReport {
 
         let mut text = staleness_warning(self.master.as_deref(), style);
         if let Some(master) = &self.master {
-            let states: Vec<&str> = self.checks.iter().map(|it| it.state.as_str()).collect();
-            text += &line(&format!("{}; {master} sends the alerts", count_states(&states)), style);
-        }
-        let failing = self.checks.iter().filter(|it| it.unconfirmed_failure.is_some()).count();
-        if failing > 0 {
-            text += &line(&format!("{failing} failing, not yet confirmed"), style);
+            text += &line(&format!("{}; {master} sends the alerts", counts(&self.checks)), style);
         }
         for node in &self.isolated {
             text += &line(&format!("{node} reaches no target, so its probes do not count"), style);
@@ -206,6 +201,19 @@ fn staleness_warning(master: Option<&str>, style: Style) -> String {
     match master {
         Some(_) => String::new(),
         None => style.paint(Tone::Bad, line(WARNING, style).trim_end()) + "\n",
+    }
+}
+
+/// Counts the checks by their state. A check whose failed probe this node repeats is not counted as up.
+fn counts(checks: &[CheckReport]) -> String {
+    let (failing, settled): (Vec<_>, Vec<_>) =
+        checks.iter().partition(|it| it.unconfirmed_failure.is_some());
+    let states: Vec<&str> = settled.iter().map(|it| it.state.as_str()).collect();
+
+    match (failing.len(), settled.len()) {
+        (0, _) => count_states(&states),
+        (count, 0) => format!("{count} failing, not yet confirmed"),
+        (count, _) => format!("{}, {count} failing, not yet confirmed", count_states(&states)),
     }
 }
 

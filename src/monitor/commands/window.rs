@@ -9,7 +9,9 @@ use quorate_cli::args::{Args, UsageError};
 use quorate_cli::command::{Parsed, action};
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
 use quorate_cli::edit::current::CurrentDocument;
+use quorate_cli::terminal::console::Console;
 use quorate_protocol::time::as_ms;
+use quorate_settings::paths::ResolvedPath;
 use quorate_settings::yaml::YamlNode;
 use quorate_settings::yaml_edit::{YamlEdit, YamlValue, entries};
 use quorate_settings::{spelling, time};
@@ -42,15 +44,69 @@ pub(super) fn is_scheduled(args: &Args) -> bool {
     args.has("from") || RECURRING.iter().any(|flag| args.has(flag))
 }
 
-/// Returns the duration of a silence that starts immediately, from `--for` or `--until`.
-pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
-    let now_ms = clock::wall_ms();
-    let until = args.text("until")?;
-    let Some(end) = end(args, until, now_ms)? else { return Ok(None) };
-    if end.unix_ms <= now_ms {
-        return Err(args.error(format!("--until {} is in the past", end.text)));
+/// The arguments `--from`, `--until` and `--for`.
+pub(super) struct TypedTimes {
+    from: Option<String>,
+    until: Option<String>,
+    span: Option<Duration>,
+}
+
+impl TypedTimes {
+    pub(super) fn parse(args: &mut Args) -> Result<Self, UsageError> {
+        let times =
+            Self { from: args.text("from")?, until: args.text("until")?, span: args.span()? };
+        if times.until.is_some() && times.span.is_some() {
+            return Err(args.error("use either --until or --for"));
+        }
+        if times.from.is_some() && !times.has_end() {
+            return Err(args.error("--from needs --until or --for"));
+        }
+        Ok(times)
     }
-    Ok(Some(Duration::from_millis(end.unix_ms - now_ms)))
+
+    pub(super) fn has_end(&self) -> bool {
+        self.until.is_some() || self.span.is_some()
+    }
+
+    /// Returns the duration of a silence that starts immediately, or `None` if it has no end.
+    pub(super) fn span_from_now(
+        mut self,
+        socket: &ResolvedPath,
+        console: &mut Console<'_>,
+    ) -> Result<Option<Duration>, Failure> {
+        if self.until.is_none() {
+            return Ok(self.span);
+        }
+        self.add_zone(CurrentDocument::of(socket)?.document.source.tree(), console);
+
+        let now_ms = clock::wall_ms();
+        let Some(end) = self.end(now_ms)? else { return Ok(None) };
+        if end.unix_ms <= now_ms {
+            return Err(usage(format!("--until {} is in the past", end.text)));
+        }
+        Ok(Some(Duration::from_millis(end.unix_ms - now_ms)))
+    }
+
+    /// Gives a zone to the dates that have none, and says which. `tree` is the parsed cluster.yaml.
+    fn add_zone(&mut self, tree: &YamlNode, console: &mut Console<'_>) {
+        let mut dates = in_one_zone([self.from.take(), self.until.take()]);
+        if dates.iter().flatten().any(|date| lacks_zone(date)) {
+            let zone = local_zone::of_silence(tree);
+            note_zone(zone.as_deref().unwrap_or("of this machine"), console);
+            if let Some(zone) = zone {
+                append_zone(&mut dates, &zone);
+            }
+        }
+        [self.from, self.until] = dates;
+    }
+
+    /// Returns the end of a silence that begins at `from_ms`.
+    fn end(&self, from_ms: u64) -> Result<Option<Date>, Failure> {
+        match self.span {
+            Some(span) => Ok(Some(Date::at(from_ms + as_ms(span).max(1)))),
+            None => date_of("until", self.until.as_deref(), from_ms),
+        }
+    }
 }
 
 /// Returns the action that adds or removes a maintenance window. The window covers `check` or
@@ -68,20 +124,22 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
     if is_recurring && has_separate_end(args) {
         return Err(args.error("use either --for or a schedule, which includes its end"));
     }
-
-    let [from, until] = in_one_zone([args.text("from")?, args.text("until")?]);
-    if let Some(from) = date_of(args, "from", from, clock::wall_ms())? {
-        let until = end(args, until, from.unix_ms)?
-            .ok_or_else(|| args.error("--from needs --until or --for"))?;
-        keys.push(("from".to_owned(), YamlValue::Text(from.text)));
-        keys.push(("until".to_owned(), YamlValue::Text(until.text)));
-    }
+    let mut times = TypedTimes::parse(args)?;
 
     // With `--end`, the same arguments describe the window to remove.
     let make_edit = if args.has("end") { YamlEdit::RemoveEqual } else { YamlEdit::PutEntry };
     let flags = ChangeFlags::parse(args)?;
     action(move |paths, console| {
         let current = CurrentDocument::of(&paths.socket)?;
+        let tree = current.document.source.tree();
+        times.add_zone(tree, console);
+        if let Some(from) = date_of("from", times.from.as_deref(), clock::wall_ms())?
+            && let Some(until) = times.end(from.unix_ms)?
+        {
+            keys.push(("from".to_owned(), YamlValue::Text(from.text)));
+            keys.push(("until".to_owned(), YamlValue::Text(until.text)));
+        }
+
         let settings = settings::of(&current.document);
         if let Some(name) = check {
             let check =
@@ -96,7 +154,7 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
 
         let mut window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
         if is_recurring {
-            window = with_zone(window, current.document.source.tree())?;
+            window = with_zone(window, tree, console)?;
         }
         let change = Change::Entries(vec![make_edit("silences", window)]);
         change::edit(&paths.socket, current, &change, flags, console)?;
@@ -104,9 +162,21 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
     })
 }
 
+fn note_zone(zone: &str, console: &mut Console<'_>) {
+    console.note(&format!("the times are in the zone {zone}"));
+}
+
+fn usage(message: impl Into<String>) -> Failure {
+    Failure::new(Exit::Usage, message.into())
+}
+
 /// Returns the recurring `window` with a time zone. `tree` is the parsed cluster.yaml. If it has
 /// this window already, in any zone or in none, the command refers to that one.
-fn with_zone(window: YamlValue, tree: &YamlNode) -> Result<YamlValue, Failure> {
+fn with_zone(
+    window: YamlValue,
+    tree: &YamlNode,
+    console: &mut Console<'_>,
+) -> Result<YamlValue, Failure> {
     let is_stored = |it: &YamlValue| entries::position(tree, "silences", &it.tree()).is_some();
     let in_zone = |zone: &str| {
         let YamlValue::Table(mut keys) = window.clone() else { return None };
@@ -128,7 +198,8 @@ fn with_zone(window: YamlValue, tree: &YamlNode) -> Result<YamlValue, Failure> {
         return Ok(stored);
     }
 
-    let zone = local_zone::of_command(tree).map_err(|why| Failure::new(Exit::Usage, why))?;
+    let zone = local_zone::of_silence(tree).ok_or_else(|| usage(local_zone::NAMELESS))?;
+    note_zone(&zone, console);
     Ok(in_zone(&zone).unwrap_or(window))
 }
 
@@ -138,27 +209,24 @@ fn has_separate_end(args: &Args) -> bool {
     args.has("for") || (args.has("until") && !args.has("from"))
 }
 
-/// Returns the end of a silence that begins at `from_ms`, as given by `--until` or `--for`.
-fn end(args: &mut Args, until: Option<String>, from_ms: u64) -> Result<Option<Date>, UsageError> {
-    let until = date_of(args, "until", until, from_ms)?;
-    let Some(span) = args.span()? else { return Ok(until) };
-    if until.is_some() {
-        return Err(args.error("use either --until or --for"));
-    }
-    Ok(Some(Date::at(from_ms + as_ms(span).max(1))))
-}
-
 /// If only one of the two `dates` names a time zone, appends that zone to the other date. `now` and
 /// dates with a UTC offset are left unchanged.
 pub(crate) fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2] {
-    let Some(zone) = dates.iter().flatten().find_map(|it| zone_name(it)) else { return dates };
-    for text in dates.iter_mut().flatten() {
-        let is_now = text.trim().eq_ignore_ascii_case("now");
-        if !is_now && zone_name(text).is_none() && with_offset(text).is_none() {
-            *text = format!("{text} {zone}");
-        }
+    if let Some(zone) = dates.iter().flatten().find_map(|it| zone_name(it)) {
+        append_zone(&mut dates, &zone);
     }
     dates
+}
+
+fn append_zone(dates: &mut [Option<String>; 2], zone: &str) {
+    for date in dates.iter_mut().flatten().filter(|date| lacks_zone(date)) {
+        *date = format!("{date} {zone}");
+    }
+}
+
+fn lacks_zone(date: &str) -> bool {
+    let is_now = date.trim().eq_ignore_ascii_case("now");
+    !is_now && zone_name(date).is_none() && with_offset(date).is_none()
 }
 
 /// Returns the last word of `date` if that word names a time zone.
@@ -174,20 +242,15 @@ fn find_zone(name: &str) -> Option<TimeZone> {
 
 /// Parses `text`, the value of `--flag`. A time without a day means its first occurrence after
 /// `after_ms`.
-fn date_of(
-    args: &Args,
-    flag: &str,
-    text: Option<String>,
-    after_ms: u64,
-) -> Result<Option<Date>, UsageError> {
+fn date_of(flag: &str, text: Option<&str>, after_ms: u64) -> Result<Option<Date>, Failure> {
     let Some(text) = text else { return Ok(None) };
-    if let Some(unix_ms) = with_offset(&text) {
-        return Ok(Some(Date { text, unix_ms }));
+    if let Some(unix_ms) = with_offset(text) {
+        return Ok(Some(Date { text: text.to_owned(), unix_ms }));
     }
-    let ms = local_date(&text, clock::wall_ms(), after_ms).ok_or_else(|| {
-        args.error(format!(
+    let ms = local_date(text, clock::wall_ms(), after_ms).ok_or_else(|| {
+        usage(format!(
             "--{flag} {text}: there is no such time; write 22:00, 'tomorrow 2am' or '2027-03-01 \
-             22:00', and then a zone such as Europe/Berlin unless it is this machine's"
+             22:00', and perhaps a zone such as Europe/Berlin"
         ))
     })?;
     Ok(Some(Date::at(ms)))

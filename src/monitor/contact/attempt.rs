@@ -147,12 +147,9 @@ impl<'a> Attempt<'a> {
         self.check_lease()?;
         let reach_timeout =
             self.context.reach_within.map_or(self.timeout, |it| it.min(self.timeout));
-        let client = Client {
-            context: self.context.probes,
-            transport: self.transport,
-            deadline: Deadline::after(reach_timeout),
-            guard: Some(self.context.may_send),
-        };
+        let client =
+            Client::new(self.context.probes, self.transport, Deadline::after(reach_timeout));
+        let client = Client { guard: Some(self.context.may_send), ..client };
         Ok((client, Deadline::after(self.timeout)))
     }
 

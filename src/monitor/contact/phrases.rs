@@ -163,9 +163,9 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
             format!("{} was down for {lasted}", shortened(service.to_string(), limit))
         }
         Subject::Uplink if is_recovery => {
-            format!("the nodes had no internet connection for {lasted}")
+            format!("the nodes reached no site and no contact for {lasted}")
         }
-        Subject::Uplink => "the nodes have no internet connection".into(),
+        Subject::Uplink => "the nodes reach no site and no contact".into(),
         Subject::Finding(_) => finding_sentence(notice, title, &lasted, limit),
         Subject::Check(..)
         | Subject::Contact(_)

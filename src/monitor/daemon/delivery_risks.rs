@@ -53,7 +53,7 @@ impl Monitor {
         let look_up = |host: &String| {
             let transport = &Transport::default();
             let deadline = overall_deadline.min(Deadline::after(LOOKUP_WITHIN));
-            let client = Client { context: context.probes, transport, deadline, guard: None };
+            let client = Client::new(context.probes, transport, deadline);
             address_cache
                 .last_answer(client, host)
                 .or_else(|| address_cache.look_up(client, host).ok())

@@ -147,7 +147,7 @@ impl Monitor {
         for host in hosts.into_iter().filter(|host| host.parse::<IpAddr>().is_err()) {
             let transport = &Transport::default();
             let deadline = Deadline::after(TIMEOUT_DEFAULT);
-            let client = Client { context: context.probes, transport, deadline, guard: None };
+            let client = Client::new(context.probes, transport, deadline);
             if let Err(error) = self.fallbacks.addresses.refresh(client, host) {
                 repeated(Level::Info, format!("cannot resolve {host}, which alerts need: {error}"));
                 pause = RETRY_AFTER;

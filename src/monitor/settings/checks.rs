@@ -23,7 +23,7 @@ use quorate_settings::probe_kinds::{self, WARNING, WARNING_IS};
 use quorate_settings::reader::{Field, Table};
 use quorate_settings::suggest;
 
-use super::{ENTRY_NAME, NAME, beats, definition, place};
+use super::{ENTRY_NAME, NAME, beats, certificates, definition, place};
 
 /// The maximum number of checks that a check may depend on, directly or indirectly.
 const NEEDS_MAX: usize = 32;
@@ -293,6 +293,7 @@ pub(super) fn read(
         checks.push(Arc::new(check));
     }
 
+    certificates::watch_each_once(&mut checks, config);
     let defaults = scope.notify.clone();
 
     // Resolve the direct dependencies of every check first, and then add the indirect ones.

@@ -118,8 +118,7 @@ const TIME_ZONE: Type<String> =
 pub(super) const DEFAULT_ZONE: Key =
     TIME_ZONE.without("that of the node that sends, or that runs the command").key(
         "time_zone",
-        "The zone of the times in messages. Commands also write it into a new schedule that names \
-         no zone.",
+        "The zone of the times in messages. It is also the zone of the times of `quorate silence`.",
     );
 
 pub(super) const HEARTBEAT: Key = SECRET_URL

@@ -4,6 +4,7 @@
 //! parser through `EXTENSION`.
 
 pub mod checks;
+mod certificates;
 pub(crate) mod definition;
 pub(crate) mod place;
 pub mod modules;

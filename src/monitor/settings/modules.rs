@@ -40,7 +40,7 @@ pub fn check(
     let mut check = Check::clone(check);
     let probe = check.probe.as_mut().filter(|probe| is_on_network(&probe.target));
     let probe = probe.ok_or("only a check of a network target can be a module")?;
-    probe.allow_other_hosts();
+    probe.drop_implied_warnings();
 
     if let Some(target) = target {
         redirect(probe, target)?;

@@ -19,7 +19,7 @@ pub(crate) fn of(
     host: &str,
     port: u16,
 ) -> Result<Vec<SocketAddr>, ClientError> {
-    resolver::resolve(client, host, port).map_err(|error| {
+    let addresses = resolver::resolve(client, host, port).map_err(|error| {
         // Clear `attempt`, the field that names the failed step. The caller would take a failed
         // step as a sign that the target is down, but here only the name server has failed.
         let error = ClientError { attempt: None, ..error };
@@ -37,7 +37,15 @@ pub(crate) fn of(
         let message =
             format!("{error}; quorate has no mDNS: if the name needs it, use the address");
         ClientError { message, ..error }
-    })
+    })?;
+
+    // The lowest address depends neither on the order of the answer, nor on the family that connects.
+    if let Some(first) = client.first_address
+        && let Some(lowest) = addresses.iter().map(SocketAddr::ip).min()
+    {
+        first.get_or_init(|| lowest);
+    }
+    Ok(addresses)
 }
 
 /// Calls `attempt` with one group of `addresses` after another, and returns the first success. Each

@@ -88,7 +88,7 @@ pub(super) fn read<'a>(
     match reading.run(stream, response, need) {
         Ok(()) => {}
         // The deadline has passed, but part of the time went into waiting for other probes, because
-        // only a few may read a large body at once. Blame this node instead of the server.
+        // only one may read a large body at a time. Blame this node instead of the server.
         Err(Stop::Broken(_)) if !reading.queued.is_zero() && client.deadline.has_passed() => {
             response.unread = Some(ClientError::local(BUSY));
         }

@@ -28,9 +28,6 @@ use crate::settings::secret::Secret;
 
 /// How long root certificates are cached before their file is read again.
 const ROOTS_KEPT_FOR: Duration = Duration::from_secs(60);
-/// The maximum number of probes that may hold a large body, or a decoder with a large window, at
-/// the same time.
-const LARGE_BODIES_MAX: usize = 4;
 /// The paths of the system's root certificates on common distributions: Debian, Alpine, Arch and
 /// Void first, then Fedora and RHEL, then SUSE.
 const BUNDLES: [&str; 4] = [
@@ -71,9 +68,9 @@ pub struct ProbeContext {
     pub(super) rdap: RdapCache,
     roots: Arc<KeptRoots>,
     pub(super) signatures: Arc<KnownSignatures>,
-    /// The number of [`LargeBodyPermit`]s that are in use.
-    large_bodies: Mutex<usize>,
-    /// Notified when a permit is returned.
+    /// Whether the [`LargeBodyPermit`] is in use.
+    has_large_body: Mutex<bool>,
+    /// Notified when the permit is returned.
     permit_returned: Condvar,
     /// Cluster time minus this machine's time of day, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
@@ -97,7 +94,7 @@ impl ProbeContext {
             rdap: RdapCache::default(),
             roots: Arc::default(),
             signatures: Arc::default(),
-            large_bodies: Mutex::default(),
+            has_large_body: Mutex::default(),
             permit_returned: Condvar::new(),
             clock_correction_ms: Arc::default(),
         }
@@ -194,31 +191,27 @@ impl ProbeContext {
         ))
     }
 
-    /// Waits for a permit to hold a large body in memory. Returns `None` if the deadline passes
+    /// Waits for the permit to hold a large body in memory. Returns `None` if the deadline passes
     /// first.
     pub(super) fn large_body_permit(&self, deadline: Deadline) -> Option<LargeBodyPermit<'_>> {
-        let mut count = lock(&self.large_bodies);
-        while *count == LARGE_BODIES_MAX {
-            let left = deadline.left();
-            if left.is_zero() {
-                return None;
-            }
-            let waited = self.permit_returned.wait_timeout(count, left);
-            let (guard, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            count = guard;
+        let is_taken = lock(&self.has_large_body);
+        let waited = self.permit_returned.wait_timeout_while(is_taken, deadline.left(), |it| *it);
+        let (mut is_taken, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        if *is_taken {
+            return None;
         }
-        *count += 1;
+        *is_taken = true;
         Some(LargeBodyPermit(self))
     }
 }
 
-/// A permit to hold a large body in memory. Only a few exist, which limits the memory of all probes
-/// together.
+/// The permit to hold a large body, or a decoder with a large window. There is only one, because a
+/// body of 8 MiB needs up to 32 MiB while its charset is decoded.
 pub(crate) struct LargeBodyPermit<'a>(&'a ProbeContext);
 
 impl Drop for LargeBodyPermit<'_> {
     fn drop(&mut self) {
-        *lock(&self.0.large_bodies) -= 1;
+        *lock(&self.0.has_large_body) = false;
         self.0.permit_returned.notify_one();
     }
 }

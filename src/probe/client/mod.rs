@@ -22,6 +22,9 @@ pub mod cookies;
 pub(crate) mod rdap;
 pub mod program;
 
+use std::cell::OnceCell;
+use std::net::IpAddr;
+
 use quorate_system::poll::Deadline;
 
 use crate::settings::transport::Transport;
@@ -43,6 +46,15 @@ pub struct Client<'a> {
     /// A callback that decides, before every write to the server, whether this node may still send.
     /// Once the callback has returned false, nothing more is written.
     pub guard: Option<&'a dyn Fn() -> bool>,
+    /// Receives the lowest address of the first host that is resolved.
+    pub first_address: Option<&'a OnceCell<IpAddr>>,
+}
+
+impl<'a> Client<'a> {
+    /// Creates a client without a guard.
+    pub fn new(context: &'a ProbeContext, transport: &'a Transport, deadline: Deadline) -> Self {
+        Self { context, transport, deadline, guard: None, first_address: None }
+    }
 }
 
 /// Returns random bytes to put into a request. A genuine reply repeats them, which distinguishes it

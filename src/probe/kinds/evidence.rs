@@ -1,7 +1,7 @@
 //! The data that a probe collects besides its outcome, and the checks that several kinds of probe
 //! share.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_alerting::observation::{DETAIL_BYTES_MAX, Measurement};
@@ -33,8 +33,7 @@ pub(super) struct Evidence<'a> {
     /// The latency that a `ping`, `udp`, `tcp` or `tls` probe has measured itself. If it is `None`,
     /// the duration of the whole probe counts as the latency.
     pub(super) round_trip: Option<Duration>,
-    /// How long the probe has waited for a permit to read a large body, because other probes held
-    /// all permits.
+    /// How long the probe has waited for the permit to read a large body.
     pub(super) queued: Duration,
     /// The earliest expiry of an accepted certificate chain, across all redirects.
     pub(super) certificate_expiry: Option<WallTime>,
@@ -59,6 +58,8 @@ pub(super) struct Evidence<'a> {
     /// Whether the probe has got past the lookup of the target's name (M31). After a redirect, this
     /// refers to the name in the latest request.
     pub(super) is_resolved: bool,
+    /// The lowest address of the target's host. It is unknown behind a proxy (M35).
+    pub(super) host_address: Option<IpAddr>,
     /// The address that responded most recently. If the probe cannot tell which address responded,
     /// this lists all addresses that it tried.
     pub(super) servers: Vec<SocketAddr>,
@@ -81,6 +82,7 @@ impl<'a> Evidence<'a> {
             is_refuted: false,
             has_answer: false,
             is_resolved: false,
+            host_address: None,
             servers: Vec::new(),
             is_refused: false,
             unread: None,
@@ -221,8 +223,10 @@ impl<'a> Evidence<'a> {
         now: WallTime,
     ) -> Result<(), ClientError> {
         let Some(warn_within) = self.probe.expires_in else { return Ok(()) };
-        // A connection without TLS has no certificate.
-        if trace.version.is_none() {
+        // A connection without TLS has no certificate. Dates that quorate cannot read are an error
+        // only if the check asks for them.
+        if trace.version.is_none() || (trace.chain_end.is_none() && self.probe.has_implied_expiry())
+        {
             return Ok(());
         }
 

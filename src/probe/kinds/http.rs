@@ -6,7 +6,7 @@ use quorate_settings::masks;
 
 use super::ProbeFinding;
 use super::evidence::Evidence;
-use super::redirects::RedirectChain;
+use super::redirects::{RedirectChain, bare_host};
 use crate::client::body::BodyNeed;
 use crate::client::http::{Exchange, HttpRequest, HttpResponse};
 use crate::client::proxy::{self, Proxy};
@@ -263,7 +263,11 @@ fn begin<'a>(
 
     let other_host =
         if request.url.host == first.host { None } else { Some(request.url.host.as_str()) };
-    evidence.check_expiry(&trace, other_host, client.context.now())?;
+    // By default, the certificate of another site, such as a login service, is not the check's concern.
+    let is_own_site = bare_host(&request.url.host) == bare_host(&first.host);
+    if is_own_site || !evidence.probe.has_implied_expiry() {
+        evidence.check_expiry(&trace, other_host, client.context.now())?;
+    }
     Ok(exchange)
 }
 
@@ -287,7 +291,14 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     let text = charset::decode(std::mem::take(&mut evidence.answer), &response.media_type());
     evidence.answer = text.utf8;
 
-    let advice = "have the server name the true charset in `Content-Type`";
+    let advice = match &text.doubt {
+        Some(doubt) if doubt.affects_ascii => {
+            "have the server name the true charset in `Content-Type`"
+        }
+        Some(_) | None => {
+            "search for ASCII text, or have the server name the true charset in `Content-Type`"
+        }
+    };
     if let Some(doubt) = text.doubt
         && (doubt.affects_ascii || depends_on_charset(expect, &evidence.answer))
     {

@@ -18,6 +18,7 @@ mod domain;
 pub mod command;
 mod service;
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use evidence::Evidence;
@@ -41,6 +42,9 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let (finding, evidence, latency) = examine(probe, timeout, context);
     let has_responded = evidence.has_answer || finding.is_ok();
     let cannot_connect = finding.as_ref().is_err_and(|error| evidence.cannot_connect(error));
+    let is_port_closed = cannot_connect
+        && probe.transport.proxy.is_none()
+        && finding.as_ref().is_err_and(|error| error.is_port_closed);
 
     // A local error is a problem of this node, and says nothing about the target.
     let (outcome, reason) = match finding {
@@ -56,15 +60,15 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     let is_own_address = outcome.is_up() && own_address::is_responder_local(&evidence);
-    let is_nearby =
-        has_responded && (is_own_address || own_address::is_responder_nearby(&evidence));
+    let is_nearby = (has_responded || is_port_closed)
+        && (is_own_address || own_address::is_responder_nearby(&evidence));
     let has_answer = has_responded && outcome == ProbeOutcome::Down;
     let is_resolved = (evidence.is_resolved || cannot_connect) && outcome == ProbeOutcome::Down;
     // A failing check is normally probed more often. There are two exceptions, which keep their
     // usual interval. One is a target that has refused the credentials or asked for fewer requests.
     // The other is a `command` check, because each of its probes runs a program.
     let keeps_interval = evidence.is_refused || matches!(probe.target, ProbeTarget::Command(_));
-    let Evidence { certificate_expiry, measurements, .. } = evidence;
+    let Evidence { certificate_expiry, host_address: address, measurements, .. } = evidence;
 
     ProbeResult {
         outcome,
@@ -75,7 +79,9 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         has_answer,
         is_own_address,
         is_nearby,
+        address,
         cannot_connect,
+        is_port_closed,
         is_resolved,
         keeps_interval,
         measurements,
@@ -93,7 +99,9 @@ fn examine<'a>(
     let own_time = OwnTime::start();
     let watch = Stopwatch::start();
     let deadline = Deadline::after(timeout);
-    let client = Client { context, transport: &probe.transport, deadline, guard: None };
+    let first_address = OnceCell::new();
+    let client = Client::new(context, &probe.transport, deadline);
+    let client = Client { first_address: Some(&first_address), ..client };
     let mut evidence = Evidence::new(probe);
 
     let finding = match &probe.target {
@@ -111,6 +119,10 @@ fn examine<'a>(
         ProbeTarget::Udp(to) => udp::probe(client, to, &mut evidence),
         ProbeTarget::Domain(domain) => domain::probe(client, domain, &mut evidence),
     };
+
+    if probe.transport.proxy.is_none() {
+        evidence.host_address = first_address.get().copied();
+    }
 
     // If the probe has timed out while this node was overloaded, blame this node instead of the
     // target. The exception is a wrong answer, which is the target's fault even if it was read

@@ -2,7 +2,7 @@
 //! does not prove that clients on other machines can reach the target (M31). An answer from the local
 //! network does not prove that the internet can be reached (M35).
 
-use std::net::{IpAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use quorate_settings::address::is_private;
 use quorate_system::interfaces::Interfaces;
@@ -21,11 +21,12 @@ pub(super) fn is_responder_local(evidence: &Evidence<'_>) -> bool {
     servers.iter().all(|server| is_own(server.ip()))
 }
 
-/// Returns whether the target answered at a private address. The address of a proxy says nothing
-/// about the target.
+/// Returns whether the target answered, or refused the connection, at a private address. The address
+/// of a proxy says nothing about the target.
 pub(super) fn is_responder_nearby(evidence: &Evidence<'_>) -> bool {
-    let Evidence { probe, servers, .. } = evidence;
-    probe.transport.proxy.is_none() && servers.iter().any(|server| is_private(&server.ip()))
+    let Evidence { probe, servers, host_address, .. } = evidence;
+    let mut addresses = servers.iter().map(SocketAddr::ip).chain(*host_address);
+    probe.transport.proxy.is_none() && addresses.any(|ip| is_private(&ip))
 }
 
 /// Returns whether `ip` is assigned to an interface of this machine. Returns false for a loopback

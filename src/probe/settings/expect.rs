@@ -140,6 +140,14 @@ impl Expectation {
         self.requires_text() || !self.absent.is_empty() || !self.not_matches.is_empty()
     }
 
+    /// Returns whether one of the conditions in [`quorate_settings::probe_kinds::IDENTIFYING`] is set.
+    pub(super) fn identifies_page(&self) -> bool {
+        self.requires_text()
+            || !self.json.is_empty()
+            || !self.headers.is_empty()
+            || self.redirect.is_some()
+    }
+
     /// Returns whether these conditions require the response to be an HTTP redirect.
     pub(crate) fn is_redirect(&self) -> bool {
         let is_3xx = |(first, last): &(u16, u16)| *first >= 300 && *last < 400;

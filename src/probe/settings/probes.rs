@@ -29,6 +29,9 @@ use super::url::Url;
 /// The maximum number of redirects that a probe follows. The Fetch Standard has the same limit.
 pub const REDIRECTS_MAX: u64 = 20;
 
+/// The default of `expires_in` for a certificate.
+pub const CERTIFICATE_WARNING: Duration = hours(14 * 24);
+
 /// The hint for the URL of a check that has not been given a default scheme.
 const NEEDS_SCHEME: &str = "write one like \"https://shop.example.net/health\"; a check with a \
                             secret needs its scheme, because http:// sends the secret unencrypted";
@@ -235,12 +238,12 @@ keys! {
         body: Option<Secret> = PAYLOAD,
         /// How many redirects are followed.
         #[label = "Redirects to follow"]
-        #[help = "Default: up to 20. Without this number and without a condition, an answer from \
-                  another host is a warning."]
+        #[help = "Default: up to 20. Without this number and without a required text, JSON \
+                  value or header, an answer from another host is a warning."]
         redirects: Option<u64> =
             whole(0, REDIRECTS_MAX).without(
-                "up to 20, or none if a redirect is expected; without `expect`, an answer from \
-                 another host is a warning",
+                "up to 20, or none if a redirect is expected; unless `expect` identifies the \
+                 page, an answer from another host is a warning",
             ),
         /// The token for bearer authentication.
         #[label = "Bearer token"]
@@ -284,10 +287,10 @@ keys! {
         /// The check warns if the certificate or the domain expires within this time.
         #[label = "Warn before expiry"]
         #[help = "The check warns if the certificate or the domain expires within this time. \
-                  Default: 14 days for a certificate check, or a sixth of the certificate's \
-                  lifetime if that is less; 30 days for a domain; otherwise no warning."]
+                  Default: 14 days for a certificate, or a sixth of its lifetime if that is \
+                  less; 30 days for a domain. For no warning, enter 0s."]
         expires_in: Option<Duration> =
-            duration(Duration::ZERO, LONGEST).without("up to 14d for the kind tls, 30d for domain, otherwise none"),
+            duration(Duration::ZERO, LONGEST).without("up to 14d for a certificate, 30d for a domain"),
     }
 }
 
@@ -399,7 +402,7 @@ pub struct HttpProbe {
     /// The maximum number of redirects to follow.
     pub redirects: u64,
     /// Whether a final response from another host is a warning. That is so for a check without
-    /// `expect`, `redirects` and `invert`, which would take any login page for the site.
+    /// `redirects` and `invert`, whose conditions would take any login page for the site.
     pub stays_on_host: bool,
 }
 
@@ -446,11 +449,20 @@ pub struct DnsProbe {
 }
 
 impl Probe {
-    /// Lets the final response of an `http` probe come from any host.
-    pub fn allow_other_hosts(&mut self) {
+    /// Drops the warnings that no key asks for: about an answer from another host, and about the
+    /// certificate of a kind other than `tls`.
+    pub fn drop_implied_warnings(&mut self) {
+        if self.has_implied_expiry() {
+            self.expires_in = None;
+        }
         if let ProbeTarget::Http(http) = &mut self.target {
             http.stays_on_host = false;
         }
+    }
+
+    /// Returns whether neither the kind nor a key asks for a warning about an expiry.
+    pub(crate) fn has_implied_expiry(&self) -> bool {
+        self.has_default_expiry && matches!(self.target, ProbeTarget::Http(_) | ProbeTarget::Tcp(_))
     }
 }
 
@@ -519,7 +531,7 @@ pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
     }
 
     let default_expiry = match name {
-        "tls" => Some(hours(14 * 24)),
+        "tls" => Some(CERTIFICATE_WARNING),
         "domain" => Some(hours(30 * 24)),
         _ => None,
     };
@@ -552,9 +564,8 @@ fn http(
 
     let method = method.unwrap_or_else(|| if body.is_some() { "POST" } else { "GET" }.into());
 
-    let stays_on_host = redirects.is_none()
-        && table.field(&expect::KEY).is_none()
-        && !Inversion::read(table)?.invert;
+    let stays_on_host =
+        redirects.is_none() && !expect.identifies_page() && !Inversion::read(table)?.invert;
 
     // A check that expects a redirect must not follow it.
     let redirects = redirects.unwrap_or(if expect.is_redirect() { 0 } else { REDIRECTS_MAX });

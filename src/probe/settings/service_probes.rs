@@ -38,7 +38,7 @@ pub(crate) const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
 pub fn read(table: &Table<'_>) -> Result<ServiceTest, ConfigError> {
     // A warning fails a health check, and a redirect to a login is no reason for a failover.
     let mut probe = probes::read(table)?;
-    probe.allow_other_hosts();
+    probe.drop_implied_warnings();
 
     Ok(match probe.target {
         ProbeTarget::Command(command) => command.into(),

@@ -124,7 +124,7 @@ fn nothing_is_written_after_the_guard_callback_returns_false() {
     // only the first write.
     let guard = || may_send.replace(false);
     let deadline = Deadline::after(PATIENCE);
-    let client = Client { context, transport, deadline, guard: Some(&guard) };
+    let client = Client { guard: Some(&guard), ..Client::new(context, transport, deadline) };
     let port = listener.local_addr().unwrap().port();
     let mut stream = Stream::connect(client, "127.0.0.1", port).unwrap();
 
@@ -191,6 +191,26 @@ fn a_refused_request_keeps_the_probe_interval_and_loopback_is_not_an_own_address
     }
 }
 
+/// M35
+#[test]
+fn a_failure_has_the_address_of_the_first_request_and_tells_a_closed_port_from_silence() {
+    let loopback = Some([127, 0, 0, 1].into());
+    let refused = probe("http: http://127.0.0.1:1/").down("refused").0;
+    assert!(refused.is_port_closed && refused.is_nearby && refused.address == loopback);
+
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let keys = format!("http: http://{}, timeout: 100ms", silent.local_addr().unwrap());
+    let hung = probe(&keys).down("timed out").0;
+    assert!(!hung.is_port_closed && hung.address == loopback);
+
+    let port = redirecting("http://127.0.0.2:1/");
+    assert_eq!(probe(&format!("http: http://127.0.0.1:{port}")).down("").0.address, loopback);
+
+    // A proxy's refusal and its address say nothing about the target.
+    let proxied = probe("http: http://a.test/, proxy: http://127.0.0.1:1").0;
+    assert!(!proxied.is_port_closed && proxied.address.is_none());
+}
+
 /// Starts a server that redirects one request to `location`, and returns its port.
 fn redirecting(location: &str) -> u16 {
     answering(format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n")).port()
@@ -208,11 +228,15 @@ fn redirected_to(host: &str) -> String {
 }
 
 #[test]
-fn an_answer_from_another_host_is_a_warning_unless_the_check_says_what_it_expects() {
+fn an_answer_from_another_host_is_a_warning_unless_the_check_identifies_its_page() {
     let warned = probe(&redirected_to("localhost")).is(ProbeOutcome::Warning, "http://localhost:");
     assert!(warned.0.reason.starts_with(OTHER_HOST) && warned.0.reason.ends_with("/login"));
 
-    for keys in ["expect: welcome", "redirects: 5"] {
+    for expect in ["{status: 200}", "{latency: 1m}", "{absent: error}", "{not_matches: error}"] {
+        let keys = format!("{}, expect: {expect}", redirected_to("localhost"));
+        probe(&keys).is(ProbeOutcome::Warning, OTHER_HOST);
+    }
+    for keys in ["expect: welcome", "expect: {matches: wel.ome}", "redirects: 5"] {
         probe(&format!("{}, {keys}", redirected_to("localhost"))).up("status 200");
     }
     probe(&format!("{}, invert: true", redirected_to("localhost"))).down("");

@@ -123,8 +123,7 @@ fn a_lookup_falls_back_and_follows_resolv_conf_as_the_c_library_does() {
     let lookup = |config: &str, servers: &[SocketAddr]| {
         let deadline = Deadline::after(Duration::from_secs(4));
         let resolver = Resolver { servers: servers.to_vec(), ..Resolver::parse(config) };
-        let found =
-            resolver.addresses(Client { context, transport, deadline, guard: None }, "a.test");
+        let found = resolver.addresses(Client::new(context, transport, deadline), "a.test");
         assert_eq!(found.unwrap()[0].to_string(), "127.0.0.7", "{config}");
     };
 

@@ -10,6 +10,8 @@ use crate::percent_encoding::percent_decoded;
 /// A value in a URL's query is treated as a token if it has at least this length, whatever the
 /// parameter's name. A shorter segment of a path is never treated as a key.
 const TOKEN_BYTES_MIN: usize = 16;
+/// The endings of the files on a site that people name with words.
+const FILE_EXTENSIONS: [&str; 5] = [".css", ".html", ".js", ".pdf", ".php"];
 /// A run of letters and digits of at least this length is too long for a word with a number.
 const RUN_BYTES_MIN: usize = 20;
 /// The lengths of the groups of hexadecimal digits in a UUID.
@@ -88,9 +90,10 @@ fn is_key(segment: &str) -> bool {
     }
 
     let runs: Vec<_> = segment.split(|c: char| !c.is_ascii_alphanumeric()).collect();
+    let is_file = FILE_EXTENSIONS.iter().any(|extension| segment.ends_with(extension));
     find_mask(segment).is_some()
         || runs.windows(UUID_GROUPS.len()).any(is_uuid)
-        || runs.iter().any(|run| is_long_code(run))
+        || runs.iter().any(|run| is_long_code(run) && !(is_file && is_word_and_number(run)))
         || is_irregular(segment)
 }
 
@@ -104,6 +107,12 @@ fn is_long_code(run: &str) -> bool {
     let has_digit = run.contains(|c: char| c.is_ascii_digit());
     let has_lowercase = run.contains(|c: char| c.is_ascii_lowercase());
     run.len() >= RUN_BYTES_MIN && (has_digit || !has_lowercase)
+}
+
+/// Returns whether `run` has digits only at its end, as `Datenschutzerklaerung2026` has.
+fn is_word_and_number(run: &str) -> bool {
+    let word = run.trim_end_matches(|c: char| c.is_ascii_digit());
+    word.len() > run.len() / 2 && word.bytes().all(|byte| byte.is_ascii_alphabetic())
 }
 
 /// Returns whether at least every fourth character of `segment` is a capital within a word, or a

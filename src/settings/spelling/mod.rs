@@ -39,7 +39,7 @@ mod schedules;
 
 use std::net::IpAddr;
 
-use super::destination::sends_secret;
+use super::destination::exposes_secret;
 use super::extension;
 use super::keys::{Key, Mapping, Spelling, ValueType};
 use super::service_probe::SMALL_PROBE;
@@ -591,6 +591,7 @@ fn extract_login(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
 /// secret unencrypted. The parser asks for the scheme instead.
 ///
 /// The probe of a service keeps the default, because its file is normalized whenever it is read.
+/// The commands that write such a file refuse it instead.
 fn withdraw_plain_http(
     mapping: &Mapping,
     entries: &mut Entries,
@@ -599,7 +600,7 @@ fn withdraw_plain_http(
     let at = index(entries, "http")?;
     let is_plain = |url: &YamlNode| scalar(url).starts_with("http://");
     let is_guessed = is_plain(value_at(entries, at)) && !targets::has_scheme(&scalar(&typed_url));
-    if !is_guessed || mapping.place == SMALL_PROBE.place || !sends_secret(mapping, entries) {
+    if !is_guessed || mapping.place == SMALL_PROBE.place || !exposes_secret(mapping, entries) {
         return None;
     }
 

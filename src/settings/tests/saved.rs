@@ -52,6 +52,7 @@ fn pasted_text_is_refused_with_its_cause() {
         ("id: \u{a0}alpha\n".into(), "1:5: YAML does not treat a no-break space"),
         ("id: alpha \u{a0} \n".into(), "1:11: YAML does not treat a no-break space"),
         ("id: alpha\u{a0} # Note\n".into(), "1:10: YAML does not treat a no-break space"),
+        ("id: alpha\nhealth: {command: [a,\u{a0}b]}\n".into(), "2:22: YAML does not treat"),
         ("id: alpha\nhealth: {command: [a,\n\u{a0}b]}\n".into(), "no-break space"),
     ] {
         let text = quorate_settings::text(typed.as_str(), "node.yaml").unwrap();
@@ -65,6 +66,13 @@ fn a_no_break_space_is_accepted_in_quotes_inside_a_value_and_in_a_comment() {
     let typed = "# Note\u{a0}\nid: alpha # Note\u{a0}\nhealth:\n  command:\n  - /bin/a\u{a0}b\n  \
                  - '\u{a0}'\n";
     node::parse(typed, "node.yaml").unwrap();
+}
+
+#[test]
+fn an_error_quotes_only_the_ends_of_a_huge_key() {
+    let typed = format!("id: alpha\n? {}\n: 1\n", "ü".repeat(50_000));
+    let problem = node::parse(&typed, "node.yaml").unwrap_err();
+    assert!(problem.message.starts_with("unknown key `üü") && problem.message.len() < 1000);
 }
 
 #[test]

@@ -99,8 +99,8 @@ pub fn complete(
     file: &str,
     committed: &YamlText,
 ) -> Result<(ClusterDocument, Vec<String>), ConfigError> {
-    crate::decode::refuse_no_break_spaces(text, file)?;
     let given = cluster::user_text(text, file)?;
+    crate::pasted::refuse_new(&given, Some(committed), file)?;
     let tree = given.tree();
 
     // If the text is only a list of checks, prepend the line `checks:` and parse it again. Adjust

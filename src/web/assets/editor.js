@@ -140,7 +140,7 @@ function openCheckForm(draft, written, title, note) {
   };
   const isEntered = key => key in draft.field.read() && !isSame(draft.field.read()[key], written[key]);
   const refuseOtherHost = async () => {
-    if (!isEntered('http') || ['expect', 'redirects'].some(key => key in draft.field.read())) return;
+    if (!isEntered('http') || 'redirects' in draft.field.read()) return;
     const { probes } = await draft.send('/probe', changes(), { check: draft.name() });
     const moved = probes.find(({ reason }) => reason.startsWith(OTHER_HOST));
     const hint = 'that may be a login or a parking page: enter a text that the right page must contain, or the number of redirects to follow';

@@ -11,6 +11,7 @@ mod domains;
 mod http;
 mod limits;
 mod local;
+mod mariadb;
 mod nginx;
 mod redirects;
 mod tcp;

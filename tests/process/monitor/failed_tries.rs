@@ -60,7 +60,7 @@ fn a_check_with_slow_retries_is_shown_as_failing_at_once_and_each_try_is_listed_
     let row = &failing.states[0];
     assert_eq!(row.unconfirmed_failure.as_ref(), Some(&failing.failed_tries[0].reason));
     assert!(row.down_at.is_empty() && row.reason.is_none() && row.incident.is_none(), "{row:?}");
-    assert!(node.ask(&["check", "list"]).stdout.contains("failing, not yet confirmed"));
+    assert!(node.ask(&["check", "list"]).stdout.starts_with("1 failing, not yet confirmed; "));
 
     shop.set_down(false);
     let recovered = eventually("a success has followed", || {

@@ -151,7 +151,7 @@ fn the_only_check_has_its_incidents_after_its_removal_is_undone_but_another_targ
 }
 
 #[test]
-fn a_typed_schedule_gets_the_zone_of_the_cluster_or_else_of_the_machine() {
+fn a_typed_beat_gets_a_zone_only_if_the_machine_and_the_cluster_agree() {
     if !has_time_zones() {
         return;
     }
@@ -171,9 +171,63 @@ fn a_typed_schedule_gets_the_zone_of_the_cluster_or_else_of_the_machine() {
     succeed(node, &["silence", "first", "--daily", "2am to 4am", "--end"]);
     assert!(!document(node).contains("silences"));
 
-    succeed(node, &["check", "set", "third", "beat=@midnight", "name=fourth"]);
-    succeed(node, &["silence", "--all", "--weekly", "Sun 02:00-04:00"]);
-    assert_has(&document(node), &["@daily Europe/Berlin", "Sun 02:00-04:00 Europe/Berlin"]);
+    let schedule = ["check", "set", "third", "beat=@midnight", "name=fourth"];
+    node.ask(&schedule).refused(2, &["no time zone", "Asia/Tokyo", "Europe/Berlin"]);
+    succeed(node, &["set", "time_zone=Japan"]);
+    succeed(node, &schedule);
+    assert_has(&document(node), &["@daily Asia/Tokyo"]);
+}
+
+#[test]
+fn all_times_of_a_silence_are_in_one_zone_which_the_command_prints() {
+    if !has_time_zones() {
+        return;
+    }
+    let cluster = one_node_in("Asia/Tokyo");
+    let node = &cluster.nodes[0];
+    succeed(node, &["check", "add", "job", "beat=26h"]);
+    succeed(node, &["set", "time_zone=America/Lima"]);
+    let silence = |times: &[&str]| {
+        let outcome = node.ask(&[&["silence", "job"], times].concat());
+        assert_eq!(outcome.code, 0, "{outcome:?}");
+        assert_has(&outcome.stderr, &["the times are in the zone America/Lima"]);
+        outcome.stderr
+    };
+
+    silence(&["--daily", "02:00-04:00"]);
+    silence(&["--from", "2099-01-01 02:00", "--until", "04:00"]);
+    assert_has(&document(node), &["04:00 America/Lima", "2099-01-01T07:00:00Z", "01T09:00:00Z"]);
+    let until = silence(&["--until", "23:30"]);
+    assert!(until.contains("T04:30:00Z") || until.contains("T04:29:59Z"), "{until}");
+
+    // In UTC, this time is in the year 10000. The message has the real end of the silence.
+    assert_has(&silence(&["--until", "9999-12-31 23:59"]), &["no alerts about job until 2"]);
+}
+
+#[test]
+fn a_forbidden_text_with_pasted_characters_is_refused_unless_it_is_stored_or_in_single_quotes() {
+    let cluster = one_node_in("UTC");
+    let node = &cluster.nodes[0];
+    let add = ["check", "add", "a", "tcp=127.0.0.1:1", "paused=true"];
+    for (text, cause) in [
+        ("expect.absent=“Fatal error”", "typographic quotes"),
+        ("expect.absent=„Fehler“", "typographic quotes"),
+        ("expect.not_matches=‘Can’t connect’", "typographic quotes"),
+        ("expect.absent=\u{a0}Fatal", "invisible character"),
+    ] {
+        node.ask(&[&add[..], &[text]].concat()).refused(65, &[cause]);
+    }
+    succeed(node, &[&add[..], &["expect.absent=“Shop” is closed", "expect.body=“Hi”"]].concat());
+
+    let file = cluster.place().join("new.yaml");
+    let apply = |absent: &str| {
+        std::fs::write(&file, document(node).replace("\"“Shop” is closed\"", absent)).unwrap();
+        node.ask(&["apply", file.to_str().unwrap()])
+    };
+    apply("“Fatal error”").refused(65, &["typographic quotes", "single quotes"]);
+    apply("[a,\u{a0}b]").refused(65, &["no-break space"]);
+    apply("'“Fatal error”'").printed();
+    succeed(node, &["check", "set", "a", "every=1m", "expect.body=Hi"]);
 }
 
 #[test]
@@ -193,6 +247,9 @@ fn a_stored_schedule_without_a_zone_stays_in_utc_when_its_command_is_repeated() 
     succeed(node, &add);
     succeed(node, &silence);
     assert_eq!(document(node), before);
+
+    succeed(node, &["check", "set", "backup", "beat=0 4 * * *"]);
+    assert_has(&document(node), &["\"0 4 * * *\""]);
 
     succeed(node, &[&silence[..], &["--end"]].concat());
     assert!(!document(node).contains("silences"));

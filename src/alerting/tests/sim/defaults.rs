@@ -10,6 +10,7 @@ use quorate_protocol::types::Rng;
 
 use super::world::{self, Route, World, check_name};
 use crate::checks::uplink::checks_behind;
+use crate::command::MonitorCommand;
 use crate::config::{CheckPolicy, Severity, TargetPlace};
 use crate::message::Notice;
 use crate::record::identity::RETURNS_WITHIN;
@@ -39,9 +40,15 @@ struct Run {
 
 /// Plays one situation, and panics if the phone gets a wrong message or misses one. Returns 1 at
 /// the index of that situation.
-pub(super) fn run_seed(seed: u64) -> [usize; 5] {
-    let situations =
-        [Run::stop_programs, Run::break_a_route, Run::cut_the_line, Run::fail_sites, Run::remove];
+pub(super) fn run_seed(seed: u64) -> [usize; 6] {
+    let situations = [
+        Run::stop_programs,
+        Run::silence_a_node,
+        Run::break_a_route,
+        Run::cut_the_line,
+        Run::fail_sites,
+        Run::remove,
+    ];
     let index = seed as usize % situations.len();
     situations[index](&mut Run::new(seed));
     std::array::from_fn(|it| usize::from(it == index))
@@ -65,6 +72,9 @@ impl Run {
 
         let mut world = World::new(3, config);
         world.targets[NAS].is_nearby = true;
+        for site in SITES {
+            world.targets[site].address = Some([192, 0, 2, site as u8].into());
+        }
         world.run_for(40 + rng.bits() % 30);
         Self { rng, world, downtime: [0; 6], steady_until: 0 }
     }
@@ -161,6 +171,54 @@ impl Run {
         assert_eq!(SITES.map(|it| self.kinds(it)), [NOTHING; 3]);
     }
 
+    /// Silences a node and stops its programs. One of them fails on another node too, and the
+    /// other may be probed by the silenced node alone (M33).
+    fn silence_a_node(&mut self) {
+        let node = self.below(3) as usize;
+        let [shared, other] = PROGRAMS;
+        let is_alone = self.below(2) == 0;
+        self.world.edit(|config| {
+            config.watch.voters = (0..3).map(world::node_name).collect();
+            config.watch.checks = Some(3);
+            if is_alone {
+                let check = config.checks.get_mut(&check_name(other)).unwrap();
+                check.nodes = [world::node_name(node)].into();
+            }
+        });
+        self.run_for(SETTLING);
+
+        let silence = |for_ms| MonitorCommand::Silence {
+            check: Some(world::node_name(node)),
+            for_ms,
+            by: "root".into(),
+        };
+        self.world.command(silence(3_600_000));
+        self.run_for(5);
+        self.hide(&PROGRAMS, &[node]);
+        self.run_for(700 + SETTLING);
+        assert_eq!(self.messages(), 0, "planned work on a node is no outage");
+        assert_ne!(self.world.state(other), CheckState::Up);
+
+        self.hide(&[shared], &[node, (node + 1) % 3]);
+        self.run_for(SETTLING);
+        assert_eq!(self.kinds(shared), DOWN, "another node's failure is told");
+        self.hide(&[shared], &[node]);
+        self.run_for(SETTLING);
+        assert_eq!(self.kinds(shared), DOWN_AND_UP, "and so is its recovery");
+        self.hide(&[shared], &[]);
+        self.run_for(SETTLING);
+        assert_eq!(self.kinds(other), NOTHING);
+
+        self.world.command(silence(0));
+        self.run_for(SETTLING);
+        assert_eq!(self.kinds(other), DOWN, "the failure has outlasted the silence");
+
+        self.world.command(silence(3_600_000));
+        self.run_for(SETTLING);
+        assert_eq!(self.kinds(other), DOWN, "a silence is no recovery");
+        assert_eq!(self.kinds(shared), DOWN_AND_UP);
+    }
+
     /// Hides the sites from one node, first briefly and then for long. The node reboots (M34).
     fn break_a_route(&mut self) {
         let node = self.below(3) as usize;
@@ -222,8 +280,10 @@ impl Run {
         self.set_route(Route::Works);
         self.run_for(2 * SETTLING);
 
-        let uplink: Vec<_> = self.notices(&Subject::Uplink).iter().map(|it| it.kind).collect();
-        assert_eq!(uplink, DOWN_AND_UP);
+        let uplink = self.notices(&Subject::Uplink);
+        assert_eq!(uplink.iter().map(|it| it.kind).collect::<Vec<_>>(), DOWN_AND_UP);
+        let reason = &uplink[1].incident.reason;
+        assert!(reason.ends_with("these failed: t0000, t0001, t0002") || is_flapping, "{reason}");
         assert_eq!(self.kinds(SITES[0]), if stays_down { &DOWN[..] } else { &NOTHING });
         assert_eq!(self.downtime[SITES[0]] > 0, stays_down);
         assert!(self.messages() <= 1 + usize::from(stays_down) || is_flapping);
@@ -232,7 +292,7 @@ impl Run {
 
     /// Plays an outage that resembles a failure of the nodes' own line, but is none (M35).
     fn fail_sites(&mut self) {
-        let variant = self.below(4);
+        let variant = self.below(6);
         let failing: &[usize] = match variant {
             // All sites have one hoster, and the phone can be reached.
             0 => &SITES,
@@ -241,8 +301,19 @@ impl Run {
             // The line fails, but the cluster watches only one site.
             2 => &SITES,
             // The line fails while the target in the local network is down.
-            _ => &[NAS],
+            3 => &[NAS],
+            // One server has all sites, their name server and the phone's provider (4). Or the
+            // proxies in front of the sites and of that provider refuse every connection (5).
+            _ => &SITES,
         };
+        for site in SITES {
+            self.world.targets[site].refuses = variant == 5;
+            if variant == 4 {
+                self.world.targets[site].address = Some([192, 0, 2, 9].into());
+            }
+        }
+        self.run_for(SETTLING);
+
         if variant == 2 {
             self.world.edit(|config| {
                 for site in SITES {

@@ -255,7 +255,7 @@ fn random_faults_detect_each_disabled_rule_about_probe_evidence() {
 fn every_seed_tells_each_outage_and_nothing_else_with_the_default_settings() {
     sweep(
         defaults::run_seed,
-        ["own machines", "bad routes", "lost lines", "other outages", "removals"],
+        ["own machines", "silenced nodes", "bad routes", "lost lines", "other outages", "removals"],
     );
 }
 
@@ -264,11 +264,15 @@ fn random_faults_detect_each_disabled_rule_about_the_default_settings() {
     let rules = [
         MonitorRule::OwnMachine,
         MonitorRule::BootingMachine,
+        MonitorRule::SilencedMachine,
         MonitorRule::LastingPartly,
         MonitorRule::PartlyTogether,
         MonitorRule::PartlyNeedsSuccess,
         MonitorRule::InferredUplink,
         MonitorRule::SeveralSites,
+        MonitorRule::SeveralAddresses,
+        MonitorRule::LastAddress,
+        MonitorRule::RefusalRefutes,
         MonitorRule::SiteRefutes,
         MonitorRule::ContactRefutes,
         MonitorRule::UplinkNeedsRecovery,

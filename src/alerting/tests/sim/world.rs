@@ -7,6 +7,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,6 +95,9 @@ pub(crate) struct Target {
     pub(crate) is_in_lan: bool,
     /// Whether the target answers at a private address.
     pub(crate) is_nearby: bool,
+    pub(crate) address: Option<IpAddr>,
+    /// Whether the target's machine refuses connections while the target is down.
+    pub(crate) refuses: bool,
     /// The node on which the target runs, if any.
     pub(crate) host: Option<usize>,
     /// The nodes that cannot reach the target even while it is up.
@@ -553,6 +557,8 @@ impl World {
                     cannot_connect: !target.has_error_page
                         && !target.hangs
                         && !machine.has_no_resolver,
+                    is_port_closed: target.refuses,
+                    is_nearby: target.refuses && target.is_nearby,
                     is_resolved: !machine.has_no_resolver,
                     keeps_interval: target.is_costly,
                     ..ProbeResult::new(
@@ -569,6 +575,7 @@ impl World {
                 (false, false) => ProbeResult {
                     is_own_address: target.host == Some(node),
                     is_nearby: target.is_nearby,
+                    address: target.address,
                     ..ProbeResult::new(ProbeOutcome::Up, "")
                 },
             };

@@ -86,6 +86,7 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         };
         let normalized = service::usual_spelling(&edited).map_err(invalid_definition)?;
         let new = restore_secrets(&normalized, &base)?;
+        service_edit::review(&base, &new, &pairs).map_err(|why| unchanged(Exit::BadData, &why))?;
 
         // Show the change, and check that this node could run the new definition.
         let change = FileChange { name: &name, old: &old, new: &new };

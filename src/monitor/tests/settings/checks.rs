@@ -551,3 +551,32 @@ fn the_parameter_hostname_is_the_server_name_of_the_modules_with_tls() {
     assert_eq!(server_name("tls_connect").as_deref(), Some("shop.test"));
     assert_eq!(server_name("tcp_connect"), None);
 }
+
+#[test]
+fn one_check_of_each_certificate_warns_of_its_expiry_by_default() {
+    let warning = |checks: &str| {
+        let settings = monitoring(&format!("{CONTACTS}\nchecks: [{checks}]"));
+        let warns = |check: &&std::sync::Arc<settings::checks::Check>| {
+            check.probe.as_ref().unwrap().expires_in.is_some_and(|it| !it.is_zero())
+        };
+        settings.checks.iter().filter(warns).map(|it| &*it.name).collect::<String>()
+    };
+
+    let b = "{name: b, http: 'https://a.test/b'}";
+    for (keys, expected) in [
+        ("http: 'https://a.test/'", "a"),
+        ("tcp: 'a.test:443', tls: true", "a"),
+        ("http: 'https://other.test/'", "ab"),
+        ("http: 'https://a.test:8443/'", "ab"),
+        ("http: 'https://a.test/', notify: [phone]", "ab"),
+        ("http: 'https://a.test/', expires_in: 0s", "b"),
+        ("http: 'https://a.test/', paused: true", "b"),
+        ("http: 'https://a.test/', warning: up", "b"),
+        ("http: 'https://a.test/', insecure: true", "b"),
+        ("http: 'https://a.test/', invert: true", "b"),
+        ("tcp: 'a.test:443'", "b"),
+    ] {
+        assert_eq!(warning(&format!("{{name: a, {keys}}}, {b}")), expected, "{keys}");
+    }
+    assert_eq!(warning(&format!("{b}, {{name: c, tls: a.test}}")), "c");
+}

@@ -469,9 +469,50 @@ fn a_check_with_a_secret_needs_its_scheme() {
     }
 
     let stored = after(SHOP, "check add a https://a.test bearer=b").unwrap();
-    assert!(after(&stored, "check set a http=a.test/b").unwrap_err().contains("needs its scheme"));
+    assert!(after(&stored, "check set a http=a.test/b").unwrap_err().contains("with its scheme"));
     let file = stored.replace("https://", "");
     assert!(cluster::usual_spelling(&file, "").unwrap_err().to_string().contains("its scheme"));
+}
+
+#[test]
+fn the_command_that_adds_the_first_secret_to_a_plain_url_must_name_its_scheme() {
+    let plain = after(SHOP, "check add a http=a.test").unwrap();
+    for arguments in
+        ["bearer=c4n4ry", "user=me:c4n4ry", "headers.X-Key=c4n4ry", "http=a.test/b bearer=c4n4ry"]
+    {
+        let why = after(&plain, &format!("check set a {arguments}")).unwrap_err();
+        assert!(why.contains("unencrypted") && !why.contains("c4n4ry"), "{why}");
+    }
+    after(&plain, "check set a headers.Accept=text/html").unwrap();
+    after(&plain, "check set a bearer=b http=https://a.test").unwrap();
+
+    // Once the operator has accepted it, the secret can be replaced.
+    let accepted = after(&plain, "check set a bearer=b http=http://a.test").unwrap();
+    after(&accepted, "check set a bearer=c every=1m").unwrap();
+
+    let local = after(SHOP, "check add a http=localhost:8080").unwrap();
+    after(&local, "check set a bearer=b").unwrap();
+}
+
+#[test]
+fn the_command_that_gives_a_secret_to_the_probe_of_a_service_must_name_the_scheme() {
+    let pairs = |line: &str| -> Vec<_> {
+        let pairs = line.split(' ').map(|it| it.split_once('=').unwrap());
+        pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    };
+    let add = |line: &str| {
+        let text = service::usual_spelling(&service_edit::added(&pairs(line))?).unwrap();
+        service_edit::review("", &text, &pairs(line))
+    };
+
+    assert!(add("check.http=10.0.0.5/up check.bearer=b").unwrap_err().contains("unencrypted"));
+    assert!(add("check.http=:80 check.expect.absent=“Error”").unwrap_err().contains("typographic"));
+    add("check.http=http://10.0.0.5/up check.bearer=b").unwrap();
+    add("check.http=127.0.0.1/up check.bearer=b").unwrap();
+
+    let stored = "check: {http: \"http://10.0.0.5/up\"}\n";
+    let why = service_edit::changed(stored, &pairs("check.bearer=b")).unwrap_err();
+    assert!(why.contains("unencrypted"), "{why}");
 }
 
 #[test]
@@ -481,6 +522,7 @@ fn a_scheme_is_added_if_no_secret_goes_to_the_target_unencrypted() {
         ("http=a.test proxy=http://me:secret@proxy.test:3128", "http://a.test"),
         ("http=a.test:8443 bearer=b", "https://a.test:8443"),
         ("http=http://a.test bearer=b", "http://a.test"),
+        ("http=127.0.0.1:8080 bearer=b", "http://127.0.0.1:8080"),
     ] {
         let stored = after(SHOP, &format!("check add a {arguments}")).unwrap();
         assert_eq!(tree(&stored)["checks"][0]["http"], url);

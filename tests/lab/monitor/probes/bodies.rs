@@ -120,7 +120,7 @@ fn a_small_body_that_expands_to_gigabytes_is_read_only_to_the_limit() {
 }
 
 #[test]
-fn only_four_probes_of_a_node_decode_with_a_large_window_at_a_time() {
+fn only_one_probe_of_a_node_decodes_with_a_large_window_at_a_time() {
     /// A zstd frame without any content.
     const EMPTY_FRAME: &[u8] = b"\x28\xb5\x2f\xfd\x20\0\x01\0\0";
     let context = &node("");
@@ -139,7 +139,7 @@ fn only_four_probes_of_a_node_decode_with_a_large_window_at_a_time() {
     };
 
     let await_busy = || {
-        eventually("a fifth probe reports that the node is busy", || {
+        eventually("a second probe reports that the node is busy", || {
             let Probed(result) = probe_on(context, &check(quick_server, "500ms"));
             result.reason.contains("is busy").then_some(())
         });
@@ -147,22 +147,20 @@ fn only_four_probes_of_a_node_decode_with_a_large_window_at_a_time() {
     let late_check = &check(slow_server.local_addr().unwrap(), "4s");
 
     thread::scope(|scope| {
-        // Occupy all four decoders with probes whose body never arrives.
-        let streams = [(); 4].map(|()| {
-            scope.spawn(move || probe_on(context, stalled_check).down("incomplete body"));
-            stall()
-        });
+        // Occupy the decoder with a probe whose body never arrives.
+        scope.spawn(move || probe_on(context, stalled_check).down("incomplete body"));
+        let stream = stall();
         await_busy();
 
-        // All decoders are busy, so this fifth probe spends part of its timeout waiting for one.
+        // The decoder is busy, so this second probe spends part of its timeout waiting for it.
         // When it times out, the target is not to blame, so the result must be a probe error and
         // not "down".
         let waiting = scope.spawn(move || probe_on(context, late_check));
         let _still_stalled = stall();
         await_busy();
 
-        // Closing the four connections frees the decoders.
-        drop(streams);
+        // Closing the first connection frees the decoder.
+        drop(stream);
         waiting.join().unwrap().error("is busy");
         probe_on(context, &check(quick_server, "1m")).up("200");
     });

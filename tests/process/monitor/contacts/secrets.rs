@@ -546,6 +546,7 @@ fn a_key_in_a_path_is_masked_and_restored_but_an_ordinary_path_is_shown() {
         "health",
         "2026-03-a-long-title-of-a-post",
         "getServiceHealthStatus",
+        "Datenschutzerklaerung2026.pdf",
         "Annual_Report_2026_Final.pdf",
         "tool-1.3.0-x86_64-linux.tar.gz",
         "%E6%97%A5%E6%9C%AC%E8%AA%9E%E3%81%AE%E8%A8%98%E4%BA%8B",

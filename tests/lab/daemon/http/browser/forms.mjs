@@ -95,15 +95,22 @@ await play({
     await eventually(() => assert.equal(other.authorization, `Bearer ${SECRET}`));
   },
 
-  async 'a redirect to another host is refused, and a schedule gets the zone of the browser'() {
+  async 'a redirect to another host is refused, and a schedule needs a zone if the browser has another'() {
     await anna.follow('Checks');
     await anna.begin('Add check');
     await anna.enter({ Name: 'moved', URL: `${site.url}/moved` });
     await anna.press('Save');
     await anna.seesErrorAt('URL', /another host: http:\/\/localhost:\d+\/login/);
     await anna.enter({ Kind: ['Beat (cron job)'], Period: '0 3 * * *' });
+    await anna.press('Save');
+    await anna.seesErrorAt('Period', /no time zone.*your browser has Europe\/Berlin/);
+    await anna.enter({ Period: '0 3 * * * Asia/Tokyo' });
     await anna.finish('Save', 'Saved moved.');
-    assert.equal((await storedCheck('moved')).beat, '0 3 * * * Europe/Berlin');
+
+    await anna.begin('Edit');
+    await anna.enter({ Period: '0 4 * * *' });
+    await anna.finish('Save', 'Saved moved.');
+    assert.equal((await storedCheck('moved')).beat, '0 4 * * * Asia/Tokyo');
     await quorate(alpha, 'check', 'remove', 'moved');
     await visit('wiki');
   },
