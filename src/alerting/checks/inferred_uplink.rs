@@ -34,6 +34,7 @@ use crate::time::Now;
 /// a second site fails at the default interval, and the contacts are tried.
 const DOUBT_MAX: Duration = Duration::from_secs(120);
 
+const REASON: &str = "the nodes probably had no internet connection";
 /// The number of failed checks that the reason of the incident names.
 const NAMED_MAX: usize = 5;
 
@@ -94,7 +95,7 @@ pub(crate) fn update(record: &mut Record, config: &MonitorConfig, reports: &Repo
             uplink.ended = Some(now.wall);
         }
     } else if let Some(Start { began, since }) = start_of_outage(record, config, reports, way_out) {
-        let uplink = record.begin_incident(Subject::Uplink, "".into(), now.wall);
+        let uplink = record.begin_incident(Subject::Uplink, REASON.into(), now.wall);
         uplink.first_failure = Some(began);
         uplink.since = since;
         // This alert can only arrive when the outage is over.
@@ -124,7 +125,7 @@ fn name_failed_checks(record: &mut Record) {
     if names.len() > NAMED_MAX {
         list += &format!(" and {} more", names.len() - NAMED_MAX);
     }
-    let reason = format!("the nodes probably had no internet connection; these failed: {list}");
+    let reason = format!("{REASON}; these failed: {list}");
     if let Some(uplink) = record.open_incidents_mut().find(|it| it.subject == Subject::Uplink) {
         uplink.reason = shortened(reason, REASON_BYTES_MAX).into();
     }
