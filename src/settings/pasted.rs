@@ -166,6 +166,8 @@ fn no_break_space_in(source: &str) -> Option<usize> {
 /// Returns whether `text` begins with a quote that closes at its end, or not at all. The latter
 /// remains of a text that a comma or a shell has split.
 fn is_in_typographic_quotes(text: &str) -> bool {
+    // On a command line, single quotes within the shell's quotes become part of the text.
+    let text = text.trim_matches('\'');
     text.strip_prefix(QUOTES).is_some_and(|rest| rest.ends_with(QUOTES) || !rest.contains(QUOTES))
 }
 
@@ -223,6 +225,7 @@ fn visit_node<'a>(
     }
 }
 
-fn is_suspect(text: &str) -> bool {
+/// Returns whether `text` has any of the characters in question.
+pub fn is_suspect(text: &str) -> bool {
     !text.is_ascii() && (text.contains(INVISIBLE) || text.contains(QUOTES))
 }

@@ -58,10 +58,9 @@ fn parse_check(args: &mut Args) -> Parsed {
 fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     let text = read(file)?;
     if service::is_service_file(&text) {
-        let name = name_of(file);
-        check_service(file, &text)?;
+        let verdict = check_service(file, &text)?;
         let note = "a service file; `quorate service test NAME` tries it on this machine";
-        console.print(&format!("{name}: valid\n  {note}\n"))?;
+        console.print(&format!("{verdict}  {note}\n"))?;
         return Ok(Exit::Done);
     }
 
@@ -70,8 +69,9 @@ fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     check(file, "", &text, kind, console)
 }
 
-/// Fails if the service runner would refuse `text`, which is the content of `file`.
-fn check_service(file: &Path, text: &str) -> Result<(), Failure> {
+/// Fails if the service runner would refuse `text`, which is the content of `file`. Otherwise it
+/// returns the lines to print.
+fn check_service(file: &Path, text: &str) -> Result<String, Failure> {
     let name = name_of(file);
     let service = service::parse("service", text, &name).map_err(config_failure)?;
 
@@ -85,7 +85,12 @@ fn check_service(file: &Path, text: &str) -> Result<(), Failure> {
             return Err(Failure::new(Exit::Config, format!("{name}: {why}")));
         }
     }
-    Ok(())
+
+    let source = YamlText::read(text, &name).map_err(config_failure)?;
+    Ok(match pasted::refuse_new(&source, None, &name) {
+        Ok(()) => format!("{name}: valid\n"),
+        Err(tolerated) => format!("{name}: valid\n  {}\n", as_warning(tolerated.to_string())),
+    })
 }
 
 /// Checks all service files of this node. The error names every file that would be refused.
@@ -102,7 +107,7 @@ fn check_services(config: &Path, console: &mut Console<'_>) -> Result<(), Failur
     let mut refusals = Vec::new();
     for file in names.iter().map(|name| files::path_of(&directory, name)) {
         match read(&file).and_then(|text| check_service(&file, &text)) {
-            Ok(()) => console.print(&format!("{}: valid\n", name_of(&file)))?,
+            Ok(verdict) => console.print(&verdict)?,
             // A file with a password is for root only.
             Err(Failure { exit: Exit::Permission, message }) => {
                 console.note(&format!("{message}; it is not checked"));

@@ -17,8 +17,8 @@ mod comparison;
 
 use std::time::Duration;
 
-use quorate_settings::duration;
 use quorate_settings::yaml_edit::YamlValue;
+use quorate_settings::{duration, pasted};
 use regex_lite::escape;
 
 use self::comparison::{Comparison, OPERATORS, argument, glob_as_regex, span};
@@ -274,7 +274,9 @@ impl Conditions {
         // ends. For DNS, the body has one record per line. The flag `(?m)` lets `^` and `$` match
         // around each record.
         if let Some(glob) = argument("pat", comparison.right) {
-            if let Some(substring) = glob_as_substring(glob) {
+            // As a forbidden text, one that looks pasted would be refused.
+            let is_accepted = |text: &&str| is_required || !pasted::is_suspect(text);
+            if let Some(substring) = glob_as_substring(glob).filter(is_accepted) {
                 texts.push(substring.into());
             } else {
                 let flags = if is_dns { "(?m)" } else { "(?s)" };

@@ -212,6 +212,7 @@ fn a_forbidden_text_with_pasted_characters_is_refused_unless_it_is_stored_or_in_
     for (text, cause) in [
         ("expect.absent=“Fatal error”", "typographic quotes"),
         ("expect.absent=„Fehler“", "typographic quotes"),
+        ("expect.absent='“Fatal error”'", "typographic quotes"),
         ("expect.not_matches=‘Can’t connect’", "typographic quotes"),
         ("expect.absent=\u{a0}Fatal", "invisible character"),
     ] {
@@ -228,6 +229,17 @@ fn a_forbidden_text_with_pasted_characters_is_refused_unless_it_is_stored_or_in_
     apply("[a,\u{a0}b]").refused(65, &["no-break space"]);
     apply("'“Fatal error”'").printed();
     succeed(node, &["check", "set", "a", "every=1m", "expect.body=Hi"]);
+
+    let path = file.to_str().unwrap();
+    let service = "run: [{unit: a}]\ncheck: {http: \"http://a\", expect: {absent: “Error”}}\n";
+    std::fs::write(&file, service).unwrap();
+    assert_has(&node.ask(&["config", "check", path]).printed(), &["valid", "typographic quotes"]);
+
+    let endpoint = "{name: g, url: 'tcp://127.0.0.1:1', enabled: false, conditions: [CONDITION]}";
+    let endpoint = endpoint.replace("CONDITION", "'[BODY] != pat(*“Sold out”*)'");
+    std::fs::write(&file, format!("endpoints: [{endpoint}]\n")).unwrap();
+    succeed(node, &["import", path, "--apply", "--force"]);
+    assert_has(&document(node), &["not_matches", "“Sold out”"]);
 }
 
 #[test]
