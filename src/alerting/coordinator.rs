@@ -26,7 +26,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
 use crate::checks::incidents::IncidentTracker;
-use crate::checks::{inferred_uplink, job_incidents, uplink};
+use crate::checks::{inferred_uplink, job_incidents, public, uplink};
 use crate::cluster::roster::Roster;
 use crate::cluster::voters::VoterTracker;
 use crate::cluster::{findings, services};
@@ -175,6 +175,7 @@ impl Coordinator {
         inferred_uplink::update(record, config, reports, now);
         cuts::replace_alerts_behind_uplink(record, now.wall);
         cuts::merge_sides(record, now.wall);
+        public::update(record, config, windows, now.wall);
         self.dispatcher.update_senders(&self.voters, reports, roster, now);
         let earlier: Vec<_> = record.attempts().map(|(.., attempt)| attempt.id).collect();
         self.dispatcher.step(record, config, windows, now);

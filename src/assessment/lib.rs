@@ -27,6 +27,7 @@ mod programs;
 mod redundancy;
 mod services;
 mod summary;
+mod verdict;
 mod voters;
 pub mod what_if;
 
@@ -46,6 +47,7 @@ pub use services::{
     advice_for_failure, advice_for_wait, awaits_pull, blocks_takeover, is_about_obstacle,
     is_about_probe,
 };
+pub use verdict::Verdict;
 pub use voters::disk;
 
 /// The maximum number of findings about observers. Further ones are dropped, which loses little,
@@ -93,6 +95,10 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     sort(&mut status.findings);
     services::update_readiness(status);
     note_blocker(status);
+    for index in 0..status.services.len() {
+        let service = &status.services[index];
+        status.services[index].verdict = Some(Verdict::of(status, service).report(service));
+    }
     status.summary = Some(summary::of(status, &bare_messages));
 }
 

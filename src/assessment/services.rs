@@ -15,7 +15,7 @@ use quorate_wire::services::{
     AWAITS_BACKUP, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
 
-use super::{Assessment, Causes};
+use super::{Assessment, Causes, Verdict};
 
 /// The codes of findings that prevent all services of a node from running.
 const BLOCKS_ALL_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
@@ -245,8 +245,8 @@ impl Assessment<'_> {
         let name = &service.name;
         // There is no problem if the service is running or `pending`. A pending service was added
         // on a follower. No master has received its file yet, so it is not expected to run.
-        let is_running = service.state == ServiceState::Running && service.outage().is_none();
-        if is_running || service.pending {
+        let reported = Verdict::of_report(service, self.status.has_maintenance());
+        if reported == Verdict::Running || service.pending {
             return None;
         }
 
@@ -261,11 +261,14 @@ impl Assessment<'_> {
             return Some(Finding::expected(Code::ServiceHeld, message, advice));
         }
 
-        let Some(why) = service.outage() else {
+        let verdict = Verdict::of(self.status, service);
+        let is_on_its_way = matches!(verdict, Verdict::Moving | Verdict::Starting);
+        let Some(why) = service.outage().filter(|_| !is_on_its_way) else {
             // The service is in a transitional state, such as starting or stopping.
             let message = match &service.reason {
+                _ if verdict == Verdict::Moving => "it is moving to the next master".to_owned(),
                 Some(wait) if !service.waits_for.is_empty() => format!("{wait} on {place}"),
-                Some(_) | None => format!("it is {} on {place}", service.state.word()),
+                Some(_) | None => format!("it is {} on {place}", reported.word(service)),
             };
             let advice = format!("if that lasts, read the log of the service runner on {place}");
             return Some(Finding::risk(Code::ServiceDown, message, advice));

@@ -10,7 +10,7 @@ use quorate_wire::control::{StatusReport, SummaryReport};
 use quorate_wire::findings::{Effect, Finding};
 use quorate_wire::words::SummaryLevel;
 
-use super::{Causes, Impact};
+use super::{Causes, Impact, Verdict};
 
 /// Builds the summary from `status.findings`, which must already be sorted.
 ///
@@ -55,7 +55,12 @@ pub(super) fn of(status: &StatusReport, bare_messages: &BTreeMap<String, String>
             text = causes.with_consequence(bare_message, main);
         }
 
-        headline = headline_with(&impact, main, &headline);
+        let own_words = bare_message.and_then(|it| it.strip_prefix("it is "));
+        headline = if own_words.is_some_and(|state| impact.text.ends_with(state)) {
+            impact.text.clone()
+        } else {
+            headline_with(&impact, main, &headline)
+        };
 
         // Omit the finding's text if it only repeats the impact. For example, "it is starting on
         // bravo" adds nothing to "web is down, and starting on bravo".
@@ -72,7 +77,21 @@ pub(super) fn of(status: &StatusReport, bare_messages: &BTreeMap<String, String>
     }
 
     let text = format!("{text}; {}", main.advice);
-    SummaryReport { level: level.into(), text, headline: Some(headline) }
+    SummaryReport {
+        level: level.into(),
+        text,
+        headline: Some(headline),
+        interrupted: is_interrupted(status),
+    }
+}
+
+/// Returns whether a service or a program that the cluster should run is not known to be running.
+fn is_interrupted(status: &StatusReport) -> bool {
+    let mut services = status.services.iter().filter(|it| !it.removed && !it.pending);
+    status.suspended.is_some()
+        || !status.failing_programs.is_empty()
+        || !status.missing_programs.is_empty()
+        || services.any(|it| Verdict::of(status, it) != Verdict::Running)
 }
 
 /// Returns the headline: the impact, followed by the `title` of the `main` finding. If a service is

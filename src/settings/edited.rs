@@ -33,9 +33,9 @@ pub(crate) enum EditScope {
 }
 
 /// What it means that the edited file lacks a key which the stored one has.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Omissions {
-    /// The user has removed the key by name, or the client has reviewed the edit already.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Omissions {
+    /// The user has removed the key by name.
     Deliberate,
     /// The user has replaced a whole entry or file, and may not have known of the key.
     Doubtful,
@@ -90,8 +90,7 @@ impl EditedDocument {
 
     /// Like [`Self::of_text`], for a text whose masks were checked by the program that made it.
     pub fn of_proposal(base: &ClusterDocument, text: &str) -> Result<Self, ConfigError> {
-        let edited = Self::of_whole_file(base, &cluster::user_text(text, FILE)?, FILE)?;
-        Ok(Self { omissions: Omissions::Deliberate, ..edited })
+        Self::of_whole_file(base, &cluster::user_text(text, FILE)?, FILE)
     }
 
     pub(crate) fn of_whole_file(

@@ -19,6 +19,7 @@ use quorate_protocol::membership::Membership;
 
 use super::YamlText;
 use super::cluster::ClusterDocument;
+use super::edited::Omissions;
 use super::error::ConfigError;
 use super::keys::{File, Key, Secrecy, TEXT};
 use super::reader::Table;
@@ -45,7 +46,7 @@ pub struct Extension {
     /// Returns whether a text consists only of monitoring sections.
     pub is_fragment: fn(&str) -> bool,
     /// Compares the monitoring sections of an old and a new cluster.yaml.
-    pub review: fn(&ClusterDocument, &ClusterDocument) -> SectionsReview,
+    pub review: fn(&ClusterDocument, &ClusterDocument, Omissions) -> SectionsReview,
     /// The declaration of a service file with all kinds of probes.
     pub service_file: &'static File,
     /// Parses the kind and the target of a probe in a service file.
@@ -109,15 +110,11 @@ pub struct SectionsReview {
 /// What an edit does to the public pages.
 #[derive(Default)]
 pub struct PagesReview {
-    /// One sentence for each page that gains checks, and one about badges that get another URL.
-    pub publications: Vec<String>,
-    /// One sentence for each page that gets checks, with their history, from another group's page.
-    pub moved_histories: Vec<String>,
-    /// The reason for refusing the edit, if it publishes checks as a side effect.
-    pub disclosure: Option<String>,
-    /// The reason for refusing the edit, if it publishes checks by leaving out `public: false`. That
-    /// does not apply if the user has removed the key by name.
-    pub unhiding: Option<String>,
+    /// One sentence for each page that gains checks, and for each that loses checks, although the
+    /// edit does not say so.
+    pub side_effects: Vec<String>,
+    /// A sentence about the badges that get another URL.
+    pub renamed_badges: Option<String>,
 }
 
 /// The kinds of named entries in the monitoring sections.
@@ -159,8 +156,13 @@ pub fn refuse_fragment(text: &str, file: &str) -> Result<(), ConfigError> {
 
 /// Returns what the edit from `old` to `new` means for monitoring. In the small build, the result is
 /// empty.
-pub(super) fn review(old: &ClusterDocument, new: &ClusterDocument) -> SectionsReview {
-    installed().map_or_else(SectionsReview::default, |extension| (extension.review)(old, new))
+pub(super) fn review(
+    old: &ClusterDocument,
+    new: &ClusterDocument,
+    omissions: Omissions,
+) -> SectionsReview {
+    installed()
+        .map_or_else(SectionsReview::default, |extension| (extension.review)(old, new, omissions))
 }
 
 /// Merges `files` into the uptime history in `state_dir`, which no daemon may be using.

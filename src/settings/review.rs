@@ -12,7 +12,7 @@ use quorate_protocol::types::NodeId;
 use quorate_system::time_zone;
 
 use super::cluster::ClusterDocument;
-use super::edited::{EditScope, EditedDocument, Omissions, SideEffect};
+use super::edited::{EditScope, EditedDocument, SideEffect};
 use super::{ConfigError, check, extension, pasted};
 
 pub use comparison::{ChangeKind, Rename, SettingChange, changes};
@@ -27,7 +27,7 @@ pub struct EditReview {
     /// One sentence for each secret that is added, replaced or removed in an entry that stays.
     pub secrets: Vec<String>,
     /// One sentence for each reference that is removed or updated, although the edit does not name
-    /// it.
+    /// it, and one about badges that get another URL.
     pub references: Vec<String>,
     /// One sentence for each maintenance window that is deleted, unless the edit names that window.
     /// The user is asked before such an edit is made.
@@ -35,10 +35,9 @@ pub struct EditReview {
     pub overrides: Vec<OverrideChange>,
     /// The nodes that the edit removes from the voters.
     pub lost_voters: Vec<NodeId>,
-    /// One sentence for each public page that gains checks, and one about renamed badges.
-    pub publications: Vec<String>,
-    /// One sentence for each public page that gets the history of checks from another group's page.
-    pub moved_histories: Vec<String>,
+    /// One sentence for each public page that gains or loses checks as a side effect. The user is
+    /// asked before such an edit is made.
+    pub page_changes: Vec<String>,
     /// The warnings that did not apply before the edit. Each begins with `warning: `.
     pub warnings: Vec<String>,
     /// The reasons why the edit must not be made.
@@ -55,17 +54,16 @@ impl EditReview {
 /// Reviews the edit from `old` to `edited`. `now_ms` is in milliseconds since the Unix epoch.
 pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> EditReview {
     let EditedDocument { document: new, scope, omissions, file } = edited;
-    let sections = extension::review(old, new);
+    let sections = extension::review(old, new, *omissions);
     let changes = comparison::compare(old, new, &sections.renames);
 
     let mut review = EditReview {
         secrets: wording::of_secrets(&changes),
-        references: Vec::new(),
+        references: sections.pages.renamed_badges.into_iter().collect(),
         lost_windows: Vec::new(),
         overrides: override_changes(old, new),
         lost_voters: lost_voters(old, new),
-        publications: sections.pages.publications,
-        moved_histories: sections.pages.moved_histories,
+        page_changes: sections.pages.side_effects,
         warnings: added(&check::document_warnings(old), check::document_warnings(new)),
         refusals: Vec::new(),
         changes,
@@ -75,13 +73,6 @@ pub fn review(old: &ClusterDocument, edited: &EditedDocument, now_ms: u64) -> Ed
     let zones = new.zones.check(old.text(), &new.source, file, time_zone::is_unknown);
     let pasted = pasted::refuse_new(&new.source, Some(&old.source), file);
     review.refusals.extend([unread, zones, pasted].into_iter().filter_map(Result::err));
-
-    let unhiding = match omissions {
-        Omissions::Deliberate => None,
-        Omissions::Doubtful => sections.pages.unhiding,
-    };
-    let leaks = sections.pages.disclosure.into_iter().chain(unhiding);
-    review.refusals.extend(leaks.map(|why| ConfigError::new(file, why)));
 
     // These are likely mistakes, such as a window in the past. They are refused in a key that the
     // user has just typed. A whole file may have them for good reasons, such as its age.

@@ -256,11 +256,10 @@ fn accepted(newest: &Document, edited: &EditedDocument) -> Result<EditReview, Ch
     review.accepted().map_err(|refusal| ChangeError::at(&edited.document.source, refusal))
 }
 
-/// Fails if the edit deletes a maintenance window or moves a history to another page, and the
+/// Fails if the edit deletes a maintenance window or changes a public page on the side, and the
 /// request does not accept that. The browser then asks the operator, and repeats the request.
 fn require_consent(call: &ApiCall<'_>, review: &EditReview) -> Result<(), ApiError> {
-    let effects =
-        [("lost_windows", &review.lost_windows), ("moved_histories", &review.moved_histories)];
+    let effects = [("lost_windows", &review.lost_windows), ("page_changes", &review.page_changes)];
     for (kind, sentences) in effects {
         if let Some(unseen) = sentences.iter().find(|it| !call.body.accepted.contains(it)) {
             return Err(ApiError {
@@ -278,8 +277,7 @@ fn as_json(review: &EditReview) -> Value {
         "secrets": review.secrets,
         "references": review.references,
         "lost_windows": review.lost_windows,
-        "publications": review.publications,
-        "moved_histories": review.moved_histories,
+        "page_changes": review.page_changes,
         "warnings": review.warnings,
         "refusals": review.refusals.iter().map(|it| it.message.as_str()).collect::<Value>(),
     })

@@ -82,6 +82,9 @@ pub struct StatusReport {
     pub since_ms: u64,
     /// A human-readable reason for the last change of `master`.
     pub reason: String,
+    /// Whether there is no master because the last one has ended its own term, as in a handover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub released: bool,
     /// How often the master has changed since this daemon started. Losing the master counts as one
     /// change, and getting one again as another.
     pub changes: u64,
@@ -537,12 +540,20 @@ pub struct SummaryReport {
     /// A short form of `text`, without details or advice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
+    /// Whether a service or a program is not known to be running, even if that is intended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupted: bool,
 }
 
 impl SummaryReport {
     /// Returns the summary of a cluster without problems.
     pub fn all_is_well() -> Self {
-        Self { level: SummaryLevel::Good.into(), text: "All is well".into(), headline: None }
+        Self {
+            level: SummaryLevel::Good.into(),
+            text: "All is well".into(),
+            headline: None,
+            interrupted: false,
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::run_session::MomentReport;
 use crate::service_failure::ServiceFailure;
 use crate::service_programs::{ProgramOutcome, ProgramQuery};
+use crate::words::{SummaryLevel, Word};
 pub use quorate_protocol::runner::messages::{
     AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase,
     RunnerReport, RunnerUndo, ServiceState, Situation,
@@ -312,6 +313,10 @@ pub struct ServiceReport {
     pub name: String,
     /// The state of the service on the master; `idle` if it runs nowhere.
     pub state: ServiceState,
+    /// Whether the service is up, by all that the queried node knows. Unlike `state`, this is not
+    /// merely what the master has last reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<ServiceVerdict>,
     /// The master's name, if the master has the service.
     pub node: Option<String>,
     /// When the service entered this state on the master: RFC 3339, UTC.
@@ -344,6 +349,17 @@ pub struct ServiceReport {
     pub nodes: Vec<ServiceNodeReport>,
     /// Warnings about situations in which the service could run on two machines at once.
     pub warnings: Vec<String>,
+}
+
+/// The verdict on a service.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ServiceVerdict {
+    /// `good` if the service is up. Otherwise `notice` if that is intended, `warning` during a
+    /// start, a stop or a move, and `alarm` if it is down or may be.
+    pub level: Word<SummaryLevel>,
+    /// A few words, such as `running on bravo`.
+    pub text: String,
 }
 
 /// A service on one node.
@@ -457,16 +473,6 @@ impl ServiceReport {
         self.on_master().is_some_and(|it| {
             it.state == Some(ServiceState::Stopping) && it.overrun_stop_ms.is_none()
         })
-    }
-
-    pub fn state_word(&self) -> &'static str {
-        if !self.waits_for.is_empty() {
-            return "waiting";
-        }
-        if self.keeps_failing.is_some() && self.state == ServiceState::Running {
-            return "failing";
-        }
-        self.state.word()
     }
 
     /// Returns a failure that a node has had with the wanted version of the service file, which is

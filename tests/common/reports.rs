@@ -19,6 +19,7 @@ pub fn follower() -> StatusReport {
         storage: "00".repeat(16),
         version: "0.1.0".into(),
         summary: None,
+        released: false,
         findings: Vec::new(),
         member: Some("voter".into()),
         vote_ready: Some(true),

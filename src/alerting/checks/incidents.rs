@@ -558,13 +558,9 @@ fn prepare_state<'a>(
 
     let was_paused = state.state == CheckState::Paused;
     if check.is_paused != was_paused {
-        // An outage lasts while its state is unknown.
-        let last = if state.is_failing { CheckState::Down } else { state.state };
-        let paused_in = if check.is_paused { unless_up(last) } else { None };
-
         // Reset the state, except for `reach`, the list of nodes that have ever reached the target.
         // Only these nodes may vote, and pausing a check must not cost them their vote (M27).
-        *state = SubjectState { reach: state.reach.take(), paused_in, ..new };
+        *state = SubjectState { reach: state.reach.take(), ..new };
     }
     state
 }

@@ -14,3 +14,4 @@ pub mod warnings;
 mod spreading;
 mod unwatched;
 pub(crate) mod job_incidents;
+pub(crate) mod public;

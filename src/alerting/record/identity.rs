@@ -233,7 +233,7 @@ impl Record {
         current: &BTreeMap<Name, Definition>,
         renames: &BTreeMap<Name, Name>,
     ) {
-        for incident in &mut self.incidents {
+        for incident in self.incidents.iter_mut().chain(&mut self.dependent_outages) {
             let Some(name) = incident.subject.check() else { continue };
             let is_kept = current.contains_key(name) || renames.contains_key(name);
             let before = previous.get(name);
@@ -304,7 +304,8 @@ impl Record {
 
         let silenced = self.silences.iter_mut().filter_map(|silence| silence.check.as_mut());
         let noted = self.notes.iter_mut().filter_map(|note| note.check.as_mut());
-        for name in silenced.chain(noted) {
+        let announced = self.announcements.iter_mut().filter(|it| it.withdrawn.is_none());
+        for name in silenced.chain(noted).chain(announced.map(|it| &mut it.check)) {
             rename(name, &renames.checks);
         }
 
@@ -316,7 +317,7 @@ impl Record {
         }
         self.contacts.sort_by(|one, other| one.name.cmp(&other.name));
 
-        for incident in &mut self.incidents {
+        for incident in self.incidents.iter_mut().chain(&mut self.dependent_outages) {
             incident.rename(renames.of(&incident.subject));
 
             // If a renamed contact takes the name of a removed contact, first drop the removed

@@ -55,6 +55,12 @@ pub struct Incident {
     /// Whether the warning is only about some nodes that keep seeing the target down (M34).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_partial: bool,
+    /// Whether only a minority of the nodes has seen the outage so far (M4).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_minor: bool,
+    /// Whether the check was down with a dependency. Only the public pages show such an outage (M37).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_dependent: bool,
     /// The severity of the incident. It never changes, because alert receivers identify an alert by
     /// its labels, and the severity is one of them.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -140,6 +146,8 @@ impl Incident {
             recipients: Vec::new(),
             is_warning: false,
             is_partial: false,
+            is_minor: false,
+            is_dependent: false,
             severity: Severity::Critical,
             state_before: None,
             state_after: None,
@@ -222,6 +230,14 @@ impl Incident {
         let from = self.overran.unwrap_or(self.began());
         let until = self.recovered.or(self.ended);
         Some((from, until))
+    }
+
+    /// Returns the check and the [`Self::unplanned_span`], if a public page with that check shows
+    /// this incident. A partial warning is not shown, because the fault may lie with a node (M34).
+    pub fn public_span(&self) -> Option<(&Name, WallTime, Option<WallTime>)> {
+        let Subject::Check(check, _) = &self.subject else { return None };
+        let (since, ended) = self.unplanned_span().filter(|_| !self.is_partial)?;
+        Some((check, since, ended))
     }
 
     /// Returns the delivery status for `contact`, if that contact is a recipient of the incident.

@@ -81,6 +81,11 @@ pub struct Record {
     /// are used to detect renames (M36).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pages: BTreeMap<Name, PageIdentity>,
+    /// The open outages of public checks that are down with a dependency (M37).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dependent_outages: Vec<Incident>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub announcements: Vec<Announcement>,
     /// The nodes whose probes fail because their own network connection is down (M3).
     pub isolated: Vec<Name>,
     /// The state needed to monitor the cluster itself.
@@ -93,6 +98,19 @@ pub struct Record {
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
+}
+
+/// The fact that a public page shows an open incident of a check, or did so until it lost the check
+/// (M37).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Announcement {
+    pub page: Name,
+    pub check: Name,
+    /// The number of the incident.
+    pub incident: u64,
+    /// When the page has lost the check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub withdrawn: Option<WallTime>,
 }
 
 /// A period during which notifications are suppressed (N5).
@@ -351,7 +369,8 @@ impl Record {
     fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
         self.states.values_mut().flat_map(SubjectState::times_mut).for_each(&mut visit);
         self.watch.times_mut().for_each(&mut visit);
-        self.incidents.iter_mut().flat_map(Incident::times_mut).for_each(&mut visit);
+        let incidents = self.incidents.iter_mut().chain(&mut self.dependent_outages);
+        incidents.flat_map(Incident::times_mut).for_each(&mut visit);
         self.contacts.iter_mut().flat_map(ContactState::times_mut).for_each(&mut visit);
     }
 }

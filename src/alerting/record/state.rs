@@ -98,9 +98,6 @@ pub struct SubjectState {
     /// Whether the target has a public name, but last answered at a private address (M35).
     #[serde(skip_serializing_if = "is_default")]
     pub is_nearby: bool,
-    /// If the check is paused, the state that it had before, unless that was up.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub paused_in: Option<CheckState>,
 }
 
 impl SubjectState {

@@ -23,7 +23,7 @@ use quorate_wire::environment;
 
 use crate::args::Args;
 use crate::command::CommandGroup::Control;
-use crate::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
+use crate::command::{CommandSpec, EDITING, Flag, Parsed, REBASE, WAIT, action, spec, switch};
 use crate::edit::current::CurrentDocument;
 use crate::edit::propose::{DECIDED_WITHIN, conclude, is_moved, unchanged};
 use crate::edit::readmission::refuse_revoked;
@@ -84,8 +84,10 @@ impl EditBuffer {
     }
 }
 
+const FORCE: Flag = switch("force", "do not ask before a public page changes on the side");
+
 pub(super) const EDIT: CommandSpec = CommandSpec {
-    flags: &[REBASE, WAIT],
+    flags: &[REBASE, FORCE, WAIT],
     about: "Opens cluster.yaml in $VISUAL, $EDITOR or vi, and applies what you save to the\n\
             whole cluster. If the text has an error, the editor opens again and shows the\n\
             error above its line. To give up, leave the editor without a change. A\n\
@@ -100,7 +102,8 @@ pub(super) const EDIT: CommandSpec = CommandSpec {
 
 fn edit(args: &mut Args) -> Parsed {
     let timeout = args.duration("wait", DECIDED_WITHIN)?;
-    let rebase = args.has("rebase");
+    let mode = if args.has("rebase") { RebaseMode::Given } else { RebaseMode::Asked };
+    let flags = EditFlags { timeout, mode, is_forced: args.has("force") };
 
     action(move |paths, console| {
         let before = CurrentDocument::of(&paths.socket)?;
@@ -126,8 +129,7 @@ fn edit(args: &mut Args) -> Parsed {
             return conclude(report, Format::Text, console);
         }
 
-        let mode = if rebase { RebaseMode::Given } else { RebaseMode::Asked };
-        let outcome = propose_edit(&paths.socket, before, edit, timeout, mode, console);
+        let outcome = propose_edit(&paths.socket, before, edit, flags, console);
         match outcome {
             Ok(exit) => {
                 buffer.remove();
@@ -138,16 +140,22 @@ fn edit(args: &mut Args) -> Parsed {
     })
 }
 
+#[derive(Clone, Copy)]
+struct EditFlags {
+    timeout: Duration,
+    /// Whether the user must confirm a merge.
+    mode: RebaseMode,
+    is_forced: bool,
+}
+
 /// Proposes `edit` as the new cluster.yaml. `before` is the revision that the user edited.
 ///
 /// If someone else's edit is committed first, the two edits can be merged and proposed again.
-/// `mode` decides whether the user must confirm the merge.
 fn propose_edit(
     socket: &ResolvedPath,
     mut before: CurrentDocument,
     mut edit: ReviewedEdit,
-    timeout: Duration,
-    mode: RebaseMode,
+    EditFlags { timeout, mode, is_forced }: EditFlags,
     console: &mut Console<'_>,
 ) -> Outcome {
     loop {
@@ -157,6 +165,9 @@ fn propose_edit(
         let title = format!("revision {}", before.report.revision);
         console.print(&difference(&before.document.source, &document.source, [&title, "yours"]))?;
         review::show_consequences(review, console);
+        if !is_forced {
+            review::confirm_pages(review, console)?;
+        }
 
         let step_counter = StepCounter::default();
         let report = run_plan::propose_steps(

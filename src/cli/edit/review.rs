@@ -1,5 +1,5 @@
 //! Presents the review of an edit on the command line, and asks before the edit undoes the work of
-//! an operator.
+//! an operator, or changes a public page on the side.
 
 use std::io::{self, IsTerminal};
 
@@ -14,7 +14,7 @@ use crate::command::{Flag, switch};
 use crate::edit::rebase::ask_yes_or_no;
 use crate::terminal::console::Console;
 
-pub const FORCE: Flag = switch("force", "do not ask before a maintenance window is removed");
+pub const FORCE: Flag = switch("force", "do not ask about a lost window or a changed page");
 pub(crate) const KEEP_OVERRIDES: Flag =
     switch("keep-overrides", "keep maintenance, standbys and stops as they are");
 
@@ -32,11 +32,8 @@ pub fn show_warnings(review: &EditReview, console: &mut Console<'_>) {
 
 /// Prints what is easily overlooked in the diff of an edit.
 pub fn show_consequences(review: &EditReview, console: &mut Console<'_>) {
-    let EditReview { secrets, references, lost_windows, publications, moved_histories, .. } =
-        review;
-    for sentence in
-        [secrets, references, lost_windows, publications, moved_histories].into_iter().flatten()
-    {
+    let EditReview { secrets, references, lost_windows, page_changes, .. } = review;
+    for sentence in [secrets, references, lost_windows, page_changes].into_iter().flatten() {
         console.note(&format!("note: {sentence}"));
     }
 }
@@ -56,8 +53,8 @@ pub(crate) enum Unattended {
     Refuse,
 }
 
-/// Asks whether to go on, if the edit removes a maintenance window or has `side_effects`, which the
-/// user has been shown. Fails if the answer is no.
+/// Asks whether to go on, if the edit has `side_effects`, changes a public page on the side, or
+/// removes a maintenance window. The user has been shown all that. Fails if the answer is no.
 pub(crate) fn confirm(
     review: &EditReview,
     side_effects: &[String],
@@ -65,6 +62,7 @@ pub(crate) fn confirm(
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
     let (question, refusal) = match (side_effects.first(), review.lost_windows.first()) {
+        (None, _) if !review.page_changes.is_empty() => return confirm_pages(review, console),
         (None, None) => return Ok(()),
         (Some(effect), _) => (
             "This undoes what an operator has done. Go on? [y/N]",
@@ -83,7 +81,18 @@ pub(crate) fn confirm(
             }),
         ),
     };
+    ask(question, refusal, console)
+}
 
+/// Asks whether to go on, if the edit lets a public page gain or lose checks as a side effect.
+pub(crate) fn confirm_pages(review: &EditReview, console: &mut Console<'_>) -> Result<(), Failure> {
+    let Some(change) = review.page_changes.first() else { return Ok(()) };
+    let refusal = format!("with this edit, {change}\n  To accept that, add --force.");
+    ask("This changes what visitors see. Go on? [y/N]", Some(refusal), console)
+}
+
+/// Asks `question` on the terminal. Without one, fails if there is a `refusal`.
+fn ask(question: &str, refusal: Option<String>, console: &mut Console<'_>) -> Result<(), Failure> {
     if io::stdin().is_terminal() {
         let declined = || Failure::new(Exit::No, "nothing was changed: declined");
         return if ask_yes_or_no(question, console)? { Ok(()) } else { Err(declined()) };

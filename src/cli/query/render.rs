@@ -3,6 +3,7 @@
 //! From top to bottom, a status consists of a summary with the causes of any problems, a headline
 //! that names the master, labelled lines such as `quorum` and `services`, and the table of peers.
 
+use quorate_assessment::Verdict;
 use quorate_protocol::effects::ChangeReason;
 use quorate_protocol::status::{CurrentRole, MasterSource, Suspension};
 use quorate_protocol::types::NodeId;
@@ -12,7 +13,7 @@ use quorate_wire::control::{
     EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
 };
 use quorate_wire::objections::ObjectionSource;
-use quorate_wire::services::{ServiceReport, ServiceState};
+use quorate_wire::services::ServiceReport;
 use quorate_wire::words::{EventLevel, Health, SummaryLevel, Word};
 
 use crate::query::causes::CauseList;
@@ -284,28 +285,31 @@ fn services(report: &StatusReport, causes: &CauseList<'_>, style: Style) -> Opti
         return None;
     }
 
-    let parts: Vec<_> = report.services.iter().map(|it| sanitized(&service(it, causes))).collect();
+    let judged = || report.services.iter().map(|it| (it, Verdict::of(report, it)));
+    let parts: Vec<_> =
+        judged().map(|(it, verdict)| sanitized(&service(it, verdict, causes))).collect();
     let text = folded(&parts, room(style));
-    let is_down = report.services.iter().any(|service| service.outage().is_some());
+    let is_down = judged().any(|(_, verdict)| verdict.level() == SummaryLevel::Alarm);
     Some(if is_down { style.paint(Tone::Bad, &text) } else { text })
 }
 
 /// Describes the state of one service. The reason for an outage is omitted if `causes` already
 /// shows it.
-fn service(service: &ServiceReport, causes: &CauseList<'_>) -> String {
+fn service(service: &ServiceReport, verdict: Verdict, causes: &CauseList<'_>) -> String {
     let name = &service.name;
-    if let Some(why) = service.outage() {
+    let is_on_its_way = matches!(verdict, Verdict::Moving | Verdict::Starting);
+    if let Some(why) = service.outage().filter(|_| !is_on_its_way) {
         if causes.explains(|it| it.is(Code::ServiceDown) && it.service.as_ref() == Some(name)) {
             return format!("{name} down");
         }
         return format!("{name}: {why}");
     }
 
-    let mut text = format!("{name} {}", service.state_word());
+    let mut text = format!("{name} {}", verdict.word(service));
     if !service.waits_for.is_empty() {
         text += &format!(" for {}", service.waits_for.join(" and "));
     }
-    if service.state == ServiceState::Running
+    if verdict == Verdict::Running
         && let Some(node) = &service.node
     {
         text += &format!(" on {node}");

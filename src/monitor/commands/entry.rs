@@ -109,13 +109,13 @@ const NO_DEFAULT: Flag = switch("no-default", "alert it only about checks that n
 const REPLACE: Flag = switch("replace", "replace an entry of this name that has another kind");
 
 const EXITS: &[(u8, &str)] = &[REJECTED, INVALID_EDIT, UNREACHABLE, UNDECIDED, DENIED];
-const CHECK_EXITS: &[(u8, &str)] = &[
+const CONSENT_EXITS: &[(u8, &str)] = &[
     REJECTED,
     INVALID_EDIT,
     UNREACHABLE,
     UNDECIDED,
     DENIED,
-    (107, "it would remove a maintenance window; see --force"),
+    (107, "it would remove a window, or change a public page; see --force"),
 ];
 
 pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
@@ -132,7 +132,7 @@ pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
          probes the check from all nodes and shows the results. It refuses a URL that\n\
          redirects to another host, unless the check has expect= or redirects=. Other\n\
          results do not change the exit code.",
-    exits: CHECK_EXITS,
+    exits: CONSENT_EXITS,
     examples: "quorate check add shop https://shop.example.net/health expect=ok\n\
                quorate check add db tcp=10.0.0.5:5432 every=10s group=Storage public=true\n\
                quorate check add backup beat=26h notify=ops,phone",
@@ -145,7 +145,7 @@ pub(crate) const CHECK_SET: CommandSpec = CommandSpec {
     about: "Changes these keys, written as for `quorate check add`, and keeps the others.\n\
             KEY= removes a key. name=NEW renames the check, which keeps its history.\n\
             Then it probes the check, as `quorate check add` does.",
-    exits: CHECK_EXITS,
+    exits: CONSENT_EXITS,
     examples: "quorate check set shop every=1m\n\
                quorate check set shop name=store",
     ..spec("check set", Monitor, "change keys of a check", parse)
@@ -221,31 +221,31 @@ pub(crate) const CONTACT_REMOVE: CommandSpec = CommandSpec {
 
 pub(crate) const PAGE_ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("PAGE", "KEY=VALUE"),
-    flags: &[DRY_RUN, WAIT, JSON],
+    flags: &[FORCE, DRY_RUN, WAIT, JSON],
     about: "Publishes all checks of a group at /public/PAGE/, and takes them off the main\n\
             public page. group=NAME names the group, or several with commas. The other\n\
             keys are title, text, link and logo. See web.md.",
-    exits: EXITS,
+    exits: CONSENT_EXITS,
     examples: "quorate page add acme group=Acme title='Acme status'",
     ..spec("page add", Monitor, "add a public page for a group, or replace it", parse)
 };
 
 pub(crate) const PAGE_SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("PAGE", "KEY=VALUE"),
-    flags: &[DRY_RUN, WAIT, JSON],
+    flags: &[FORCE, DRY_RUN, WAIT, JSON],
     about: "Changes these keys, written as for `quorate page add`, and keeps the others.\n\
             KEY= removes a key. name=NEW moves the page to another address.",
-    exits: EXITS,
+    exits: CONSENT_EXITS,
     examples: "quorate page set acme link=https://acme.example.net/",
     ..spec("page set", Monitor, "change keys of the public page of a group", parse)
 };
 
 pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("PAGE"),
-    flags: &[DRY_RUN, WAIT, JSON],
+    flags: &[FORCE, DRY_RUN, WAIT, JSON],
     about: "The checks of the page are kept. If any of them has `public: true`, and would\n\
-            therefore appear on the main public page, the command refuses.",
-    exits: EXITS,
+            therefore appear on the main public page, the command asks first.",
+    exits: CONSENT_EXITS,
     examples: "quorate page remove acme",
     ..spec("page remove", Monitor, "remove the public page of a group", parse)
 };

@@ -54,7 +54,7 @@ fn of_incidents(old: &Record, new: &Record) -> Vec<DaemonEvent> {
     let mut begun = Vec::new();
     let mut ended = Vec::new();
     let mut acknowledgements = Vec::new();
-    for incident in new.incidents.iter().filter(|it| codes_of(it).is_some()) {
+    for incident in new.incidents.iter().filter(|it| !it.is_dependent && codes_of(it).is_some()) {
         let before = old.incident(incident.number);
         if before.is_none() {
             begun.push(incident);

@@ -25,7 +25,7 @@ use quorate_alerting::cluster::services::{
 };
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_assessment::{
-    Causes, GAVE_UP, SelfReports, advice_for_failure, advice_for_wait, awaits_pull,
+    Causes, GAVE_UP, SelfReports, Verdict, advice_for_failure, advice_for_wait, awaits_pull,
     is_about_obstacle, is_about_probe,
 };
 use quorate_protocol::membership::Override;
@@ -382,25 +382,19 @@ pub fn service_sample(
     maintenance: Option<&Override>,
 ) -> ServiceSample {
     let is_suspended = maintenance.is_some_and(|it| it.stops);
-    // An idle service normally has a `reason` that says why it is not running. Without one, it is
-    // merely waiting for a new master to start it. That is not reported as an outage, because the
-    // alert could not name any cause.
-    let awaits_start = service.state == ServiceState::Idle
-        && service.reason.is_none()
-        && service.keeps_failing.is_none();
 
-    // The order of the arms matters. A service is not reported as down if it was stopped
-    // deliberately, is under maintenance, or has yet to be started.
-    let condition = match service.outage() {
-        _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
-            ServiceCondition::Stopped
-        }
-        None if service.state == ServiceState::Running => ServiceCondition::Running,
+    let condition = match Verdict::of_report(service, maintenance.is_some()) {
+        _ if is_suspended => ServiceCondition::Stopped,
+        Verdict::Stopped => ServiceCondition::Stopped,
+        Verdict::Running => ServiceCondition::Running,
+        Verdict::Maintenance => ServiceCondition::Maintained,
         _ if maintenance.is_some() => ServiceCondition::Maintained,
-        _ if awaits_start => ServiceCondition::Starting,
-        Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
-        None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
-        None => ServiceCondition::Starting,
+        Verdict::Moving | Verdict::Starting => ServiceCondition::Starting,
+        Verdict::Waiting | Verdict::Stopping => ServiceCondition::Stopping,
+        Verdict::Down | Verdict::Failing | Verdict::CutOff | Verdict::Unknown => {
+            let why = service.outage().unwrap_or_default();
+            ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX))
+        }
     };
     let overrun = if maintenance.is_none() { long_overrun(service) } else { None };
     let condition = overrun.map_or(condition, ServiceCondition::Overrun);

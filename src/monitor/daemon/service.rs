@@ -155,7 +155,16 @@ impl MonitorView {
     /// Returns all incidents from the history and from the record, without duplicates, oldest
     /// first.
     pub fn all_incidents(&self, history: &UptimeHistory) -> Vec<Incident> {
-        self.record.with_archived(history.incidents(WallTime(0), WallTime(u64::MAX)))
+        let mut all = self.with_dependent_outages(history);
+        all.retain(|incident| !incident.is_dependent);
+        all
+    }
+
+    /// Like [`Self::all_incidents`], but with the outages that only the public pages show (M37).
+    pub fn with_dependent_outages(&self, history: &UptimeHistory) -> Vec<Incident> {
+        let mut all = self.record.with_archived(history.incidents(WallTime(0), WallTime(u64::MAX)));
+        all.extend(self.record.dependent_outages.iter().cloned());
+        all
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_alerting::policy::retention;
-use quorate_alerting::record::{Incident, Record};
+use quorate_alerting::record::{CheckState, Incident, Record};
 use quorate_protocol::time::WallTime;
 use quorate_wire::json;
 
@@ -36,7 +36,13 @@ impl IncidentLog {
         // Archive the incidents that were open in `before` and have vanished from `record`. This
         // happens when many incidents end at once: `record` has no room to list them all as ended,
         // and drops some right away.
-        for incident in before.open_incidents().filter(|it| record.incident(it.number).is_none()) {
+        let has_vanished = |old: &&Incident| {
+            record.incident(old.number).is_none()
+                && record.dependent_outages.iter().all(|it| it.number != old.number)
+        };
+        for incident in
+            before.open_incidents().chain(&before.dependent_outages).filter(has_vanished)
+        {
             // Find the current state of the incident's subject. If the subject was renamed, look it
             // up by the key of its uptime history (`history_of`), which stays the same across
             // renames.
@@ -54,7 +60,7 @@ impl IncidentLog {
             let ended = Some(state.map_or(now, |state| state.since).max(incident.since));
             self.add(Incident {
                 ended,
-                is_withdrawn: state.is_none(),
+                is_withdrawn: state.is_none_or(|it| it.state == CheckState::Paused),
                 ..before.archived(incident)
             });
         }

@@ -1,18 +1,23 @@
 //! The part of the review of an edit that concerns monitoring: which checks and contacts are renamed,
-//! and which checks become public.
+//! and which checks a public page gains or loses.
 
 use std::collections::BTreeMap;
 
 use quorate_alerting::record::identity::{ByEntry, Definition, Renames};
 use quorate_protocol::text::Name;
 use quorate_settings::cluster::ClusterDocument;
+use quorate_settings::edited::Omissions;
 use quorate_settings::extension::SectionsReview;
 use quorate_settings::names;
 use quorate_settings::review::Rename;
 
 use super::publications;
 
-pub(super) fn review(old: &ClusterDocument, new: &ClusterDocument) -> SectionsReview {
+pub(super) fn review(
+    old: &ClusterDocument,
+    new: &ClusterDocument,
+    omissions: Omissions,
+) -> SectionsReview {
     let before = super::of(old);
     let Some(after) = super::of(new) else { return SectionsReview::default() };
 
@@ -30,7 +35,7 @@ pub(super) fn review(old: &ClusterDocument, new: &ClusterDocument) -> SectionsRe
             .chain(listed("contacts", &renames.contacts))
             .collect(),
         missed_renames: missed_renames.into_iter().flatten().collect(),
-        pages: publications::review(before, after, &renames.checks),
+        pages: publications::review(before, after, &renames.checks, omissions),
     }
 }
 

@@ -5,7 +5,7 @@
 //! The checks on a page for one customer thus do not have `public: true`, and cannot leak onto the
 //! main page. That holds even if the customer's page is removed, or the group is misspelled.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_alerting::config::{MAIN_PAGE, PageScope};
 use quorate_protocol::text::Name;
@@ -53,6 +53,22 @@ pub struct GroupPage {
 }
 
 impl Monitoring {
+    /// Returns the names of the pages that show a check with this `group` and this value of `public`.
+    pub(super) fn pages_showing(
+        &self,
+        group: Option<&Name>,
+        is_public: Option<bool>,
+    ) -> BTreeSet<&str> {
+        let of_group =
+            self.pages.iter().filter(|it| group.is_some_and(|own| it.groups.contains(own)));
+        let pages: BTreeSet<&str> = of_group.map(|page| &*page.name).collect();
+        match is_public {
+            Some(false) => BTreeSet::new(),
+            Some(true) if pages.is_empty() => [MAIN_PAGE].into(),
+            Some(true) | None => pages,
+        }
+    }
+
     /// Returns the checks that `page` shows, in the order of the page's groups.
     pub fn checks_on(&self, page: &GroupPage) -> Vec<&Check> {
         let of_groups = page.groups.iter().flat_map(|group| {
@@ -63,9 +79,10 @@ impl Monitoring {
 
     /// Returns the checks that the main public page shows.
     pub fn checks_on_main_page(&self) -> Vec<&Check> {
-        let has_page = |group: &Name| self.pages.iter().any(|page| page.groups.contains(group));
-        let public = self.checks.iter().filter(|check| check.is_public == Some(true));
-        public.filter(|it| !it.group.as_ref().is_some_and(has_page)).map(AsRef::as_ref).collect()
+        let checks = self.checks.iter().map(AsRef::<Check>::as_ref);
+        checks
+            .filter(|it| self.pages_showing(it.group.as_ref(), it.is_public).contains(MAIN_PAGE))
+            .collect()
     }
 
     /// Returns what each public page shows, for `MonitorConfig::pages`.

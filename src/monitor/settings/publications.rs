@@ -1,59 +1,27 @@
-//! The part of the review of an edit that concerns the public pages: which checks appear where
-//! they were not, and whether the edit asks for that.
+//! The part of the review of an edit that concerns the public pages. It compares what each page shows
+//! before and after the edit (M36).
 //!
-//! | a check appears | the edit asks for that if it |
-//! |---|---|
-//! | on the main page, from no page | always, because it must set `public: true` |
-//! | on the main page, from the page of a group | sets `public: true`, and changes the `group` |
-//! | on the page of its group, after `public: false` | sets `public: true`, or removes that key by name |
-//! | on the page of a group otherwise | always, because it must name that group |
+//! If a page gains or loses a check, that is a *side effect* unless the edit says just that:
+//!
+//! - It adds or removes the check.
+//! - It changes the check's `public`, which would have that effect by itself.
+//! - It gives a page to a group that has none, or removes the page. Only a new page takes checks
+//!   from the main page without a question.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_alerting::config::MAIN_PAGE;
 use quorate_protocol::text::Name;
+use quorate_settings::edited::Omissions;
 use quorate_settings::extension::PagesReview;
 use quorate_settings::names;
 
 use super::{Check, Monitoring};
 
-/// A check that a page shows after an edit.
-struct Shown<'a> {
-    page: &'a Name,
-    check: &'a Check,
-    /// The check before the edit, unless it is new.
-    old: Option<&'a Check>,
-    /// The pages that showed the check before the edit.
-    old_pages: Vec<&'a Name>,
-}
-
-impl Shown<'_> {
-    fn is_new(&self) -> bool {
-        !self.old_pages.contains(&self.page)
-    }
-
-    /// Returns the page of a group on which the check was, if it is new on this page.
-    fn former_page(&self) -> Option<&Name> {
-        let first = self.old_pages.iter().copied().find(|page| ***page != *MAIN_PAGE)?;
-        self.is_new().then_some(first)
-    }
-
-    fn changes_group(&self) -> bool {
-        self.old.is_some_and(|old| old.group != self.check.group)
-    }
-
-    fn had_public(&self, value: bool) -> bool {
-        self.old.is_some_and(|old| old.is_public == Some(value))
-    }
-
-    fn slips_to_main_page(&self) -> bool {
-        let is_asked_for = self.changes_group() && !self.had_public(true);
-        **self.page == *MAIN_PAGE && self.former_page().is_some() && !is_asked_for
-    }
-
-    fn is_unhidden(&self) -> bool {
-        self.had_public(false) && self.check.is_public.is_none()
-    }
+/// A check that exists before and after an edit.
+struct Kept<'a> {
+    old: &'a Check,
+    new: &'a Check,
 }
 
 /// Reviews the edit from `before` to `after`. `renames` maps the old names of checks to the new ones.
@@ -61,61 +29,75 @@ pub(super) fn review(
     before: Option<&Monitoring>,
     after: &Monitoring,
     renames: &BTreeMap<Name, Name>,
+    omissions: Omissions,
 ) -> PagesReview {
-    let shown = shown_checks(before, after, renames);
-    let mut review = PagesReview::default();
+    let Some(before) = before else { return PagesReview::default() };
+    let successors = renamed_pages(before, after);
+    let former_pages = |group: Option<&Name>, is_public| -> BTreeSet<&str> {
+        let pages = before.pages_showing(group, is_public).into_iter();
+        pages.map(|page| successors.get(page).copied().unwrap_or(page)).collect()
+    };
 
-    for on_page in shown.chunk_by(|one, other| one.page == other.page) {
-        let page = describe(on_page[0].page);
-        if let Some(checks) = listed(on_page, Shown::is_new) {
-            // The group that the check leaves may have been a step between two customers.
-            let has_past =
-                |it: &Shown<'_>| it.is_new() && it.changes_group() && it.old_pages.is_empty();
-            let past = if on_page.iter().any(has_past) { ", including the history" } else { "" };
-            review.publications.push(format!("{page} begins to show {checks}{past}"));
+    let mut gains = BTreeMap::<&str, Vec<&str>>::new();
+    let mut losses = BTreeMap::<&str, Vec<&str>>::new();
+    let mut renamed = Vec::new();
+    for Kept { old, new } in kept_checks(before, after, renames) {
+        let was_on = former_pages(old.group.as_ref(), old.is_public);
+        let is_on = after.pages_showing(new.group.as_ref(), new.is_public);
+        if old.name != new.name && !was_on.is_disjoint(&is_on) {
+            renamed.push(&*new.name);
         }
 
-        let is_moved = |it: &Shown<'_>| it.changes_group() && it.former_page().is_some();
-        let source = on_page.iter().find(|it| is_moved(it)).and_then(Shown::former_page);
-        if let (Some(checks), Some(source)) = (listed(on_page, is_moved), source) {
-            review.moved_histories.push(format!(
-                "{page} gets the uptime and the past incidents of {checks} from {}",
-                describe(source)
-            ));
+        // A key that a replaced entry merely lacks may have been forgotten.
+        let is_stated = new.is_public.is_some() || omissions == Omissions::Deliberate;
+        let asked_for =
+            former_pages(old.group.as_ref(), if is_stated { new.is_public } else { old.is_public });
+        let is_new = |page: &&str| before.pages.iter().all(|it| *it.name != **page);
+        let gets_first_page = old.group == new.group
+            && before.pages_showing(old.group.as_ref(), None).is_empty()
+            && !after.pages_showing(new.group.as_ref(), None).is_empty()
+            && (was_on.is_empty() || is_on.iter().all(is_new))
+            && (is_stated || old.is_public != Some(false));
+        if gets_first_page {
+            continue;
         }
 
-        if let Some(checks) = listed(on_page, Shown::slips_to_main_page) {
-            review.disclosure = Some(format!(
-                "{page} would then show {checks}, because no page would have its group: keep the \
-                 group and its page, or first turn `public` off"
-            ));
+        for page in is_on.difference(&was_on) {
+            if !asked_for.contains(page) {
+                gains.entry(page).or_default().push(&new.name);
+            }
         }
-        if let Some(checks) = listed(on_page, Shown::is_unhidden) {
-            review.unhiding = Some(format!(
-                "{page} would then show {checks}, because `public: false` is left out: keep \
-                 that key, or first publish the check with `quorate check set CHECK public=`"
-            ));
+        for page in was_on.difference(&is_on) {
+            let remains = *page == MAIN_PAGE || after.pages.iter().any(|it| *it.name == **page);
+            if asked_for.contains(page) && remains {
+                losses.entry(page).or_default().push(&new.name);
+            }
         }
     }
 
-    let is_renamed =
-        |it: &Shown<'_>| !it.is_new() && it.old.is_some_and(|old| old.name != it.check.name);
-    if let Some(checks) = listed(&shown, is_renamed) {
-        let sentence = format!("the URLs of the badges of {checks} change with the name");
-        review.publications.push(sentence);
+    let listed = |checks: &[&str]| names::abridged(checks, checks.len());
+    let gains = gains.iter().map(|(page, checks)| {
+        let (page, checks) = (describe(page), listed(checks));
+        format!("{page} begins to show {checks}, including the uptime and the past incidents")
+    });
+    let losses = losses
+        .iter()
+        .map(|(page, checks)| format!("{} stops showing {}", describe(page), listed(checks)));
+    PagesReview {
+        side_effects: gains.chain(losses).collect(),
+        renamed_badges: (!renamed.is_empty()).then(|| {
+            format!("the URLs of the badges of {} change with the name", listed(&renamed))
+        }),
     }
-    review
 }
 
-/// Returns each check on each page of `after`, page by page.
-fn shown_checks<'a>(
-    before: Option<&'a Monitoring>,
+fn kept_checks<'a>(
+    before: &'a Monitoring,
     after: &'a Monitoring,
     renames: &'a BTreeMap<Name, Name>,
-) -> Vec<Shown<'a>> {
-    let checks: BTreeMap<_, _> = after.checks.iter().map(|it| (&it.name, &**it)).collect();
+) -> impl Iterator<Item = Kept<'a>> {
     let mut old_checks = BTreeMap::new();
-    for old in before.iter().flat_map(|it| &it.checks) {
+    for old in &before.checks {
         // A renamed check may take the name of one that is removed.
         if let Some(name) = renames.get(&old.name) {
             old_checks.insert(name, &**old);
@@ -123,31 +105,19 @@ fn shown_checks<'a>(
             old_checks.entry(&old.name).or_insert(&**old);
         }
     }
-    let mut old_pages = BTreeMap::<&Name, Vec<&Name>>::new();
-    for (page, scope) in before.iter().flat_map(|it| &it.config.pages) {
-        for name in &scope.checks {
-            old_pages.entry(name).or_default().push(page);
-        }
-    }
-
-    let mut shown = Vec::new();
-    for (page, scope) in &after.config.pages {
-        for name in &scope.checks {
-            let old = old_checks.get(name).copied();
-            let old_pages = old.and_then(|it| old_pages.get(&it.name)).cloned().unwrap_or_default();
-            shown.push(Shown { page, check: checks[name], old, old_pages });
-        }
-    }
-    shown
+    after.checks.iter().filter_map(move |new| Some(Kept { old: old_checks.get(&new.name)?, new }))
 }
 
-/// Returns the names of those checks that `is_wanted` accepts, or `None` if there are none.
-fn listed<'a>(shown: &[Shown<'a>], is_wanted: impl Fn(&Shown<'a>) -> bool) -> Option<String> {
-    let mut checks: Vec<&str> =
-        shown.iter().filter(|it| is_wanted(it)).map(|it| &*it.check.name).collect();
-    checks.sort_unstable();
-    checks.dedup();
-    (!checks.is_empty()).then(|| names::abridged(&checks, checks.len()))
+/// Maps the name of each page that vanishes to that of a new page with the same groups.
+fn renamed_pages<'a>(before: &'a Monitoring, after: &'a Monitoring) -> BTreeMap<&'a str, &'a str> {
+    let lacks =
+        |settings: &Monitoring, name: &Name| settings.pages.iter().all(|it| it.name != *name);
+    let gone = before.pages.iter().filter(|it| lacks(after, &it.name));
+    let renamed = gone.filter_map(|old| {
+        let mut added = after.pages.iter().filter(|it| lacks(before, &it.name));
+        Some((&*old.name, &*added.find(|it| it.groups == old.groups)?.name))
+    });
+    renamed.collect()
 }
 
 fn describe(page: &str) -> String {

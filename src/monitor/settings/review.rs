@@ -1,7 +1,7 @@
 //! Queries that commands run on the parsed monitoring settings: lists of names, and warnings about
 //! likely mistakes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_alerting::config::NAME_BYTES_MAX;
@@ -93,8 +93,6 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
         }
     }
 
-    warnings.extend(mistyped_groups(all));
-
     for window in &all.silences {
         if let WindowTime::Once(_, until) = window.time
             && until.0 <= now_ms
@@ -104,21 +102,6 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
         }
     }
     warnings
-}
-
-/// Returns a warning for each group on the main page whose name resembles that of a group with its
-/// own page. The check of a customer may have been meant for that page.
-fn mistyped_groups(all: &Monitoring) -> impl Iterator<Item = String> {
-    let on_main_page = all.checks_on_main_page().into_iter();
-    let groups: BTreeSet<_> = on_main_page.filter_map(|check| check.group.as_deref()).collect();
-    groups.into_iter().filter_map(|group| {
-        let with_page = all.pages.iter().flat_map(|page| &page.groups).map(|name| &**name);
-        let meant = suggest::nearest(group, with_page)?;
-        Some(format!(
-            "the main public page shows the group `{group}`, which has no page: did you mean \
-             `{meant}`? If not, use quorate edit"
-        ))
-    })
 }
 
 /// Returns the summary of the monitoring settings that `quorate config check` prints.

@@ -121,6 +121,7 @@ impl Scene {
         let web = ServiceReport {
             name: "web".into(),
             state: ServiceState::Running,
+            verdict: None,
             node: Some("alpha".into()),
             since: None,
             addresses: Vec::new(),
@@ -1059,6 +1060,7 @@ fn a_service_that_waits_for_a_worker_is_a_notice_and_later_an_outage() {
 
             web.state = state;
             web.waits_for = vec!["rq".into()];
+            web.reason = Some("it waits for rq to stop".into());
             scene.status.services.push(worker);
         });
         let status = scene.assessed();
@@ -1104,4 +1106,86 @@ fn a_failing_program_covers_the_nodes_that_gave_it_up_but_no_other_missing_progr
 
     scene.status.missing_programs.push("mailer".into());
     assert_eq!(causes(&mut scene), ["finding program-not-running on alpha"]);
+}
+
+/// R335
+#[test]
+fn in_any_state_the_summary_the_verdict_and_the_alerts_agree_about_a_service() {
+    use ServiceState::{Failed, Idle, Running, Starting, Stopped, Stopping};
+
+    let mut levels = std::collections::BTreeSet::new();
+    for seed in 0..2000 {
+        let mut rng = quorate_protocol::types::Rng::new(seed);
+        let mut one_in = |count: u64| rng.bits().is_multiple_of(count);
+        let state = [Running, Running, Running, Failed, Idle, Starting, Stopping, Stopped];
+        let mut scene =
+            Scene::changed(|scene| scene.status.services[0].state = state[seed as usize % 8]);
+
+        let web = &mut scene.status.services[0];
+        web.reason =
+            (web.state == Failed || (web.state == Idle && one_in(2))).then(|| "broken".into());
+        if web.state != Stopped && one_in(5) {
+            let (node, service, reason) = ("alpha".into(), "web".into(), "slow".into());
+            web.keeps_failing = Some(ServiceFailure { node, service, step: None, reason });
+        }
+        let is_in_maintenance = one_in(4);
+        if is_in_maintenance {
+            let maintenance = serde_json::json!({"what": "maintenance"});
+            scene.status.overrides.push(serde_json::from_value(maintenance).unwrap());
+        }
+        if one_in(6) {
+            let taken = Finding::outage(Code::AddressTaken, "another machine answers", "find it");
+            scene.report("charlie").findings.push(taken.of("web").on("charlie"));
+        }
+        // The master has just been killed, and its lease has not ended yet.
+        let is_unheard = one_in(6);
+        if is_unheard {
+            scene.status.peers[0].heard = false;
+            scene.status.peers[0].last_heard_ms = Some(100);
+        }
+        if one_in(8) {
+            scene.lose("charlie", LinkState::Refused);
+        }
+
+        let status = scene.assessed();
+        let web = &status.services[0];
+        let verdict = web.verdict.as_ref().unwrap();
+        let summary = status.summary.as_ref().unwrap();
+        let place = format!("seed {seed}: {verdict:?}, {summary:?}");
+        let is_up = verdict.level.as_str() == "good";
+        levels.insert(verdict.level.to_string());
+
+        assert_eq!(summary.interrupted, !is_up, "{place}");
+        assert!(is_up || summary.level.as_str() != "good", "{place}");
+        let says_running = summary.text.contains("web is running") || summary.text == "All is well";
+        assert_eq!((says_running, verdict.text.starts_with("running")), (is_up, is_up), "{place}");
+        assert!(!is_up || (web.state == Running && !is_unheard), "{place}");
+
+        let maintenance = is_in_maintenance.then(quorate_protocol::membership::Override::default);
+        match service_sample(web, &[], maintenance.as_ref()).condition {
+            ServiceCondition::Down(_) => assert_eq!(verdict.level.as_str(), "alarm", "{place}"),
+            condition => assert!(!is_up || condition == ServiceCondition::Running, "{place}"),
+        }
+    }
+    assert_eq!(levels.len(), 4, "{levels:?}");
+}
+
+/// R335
+#[test]
+fn a_service_moves_during_a_handover_and_is_down_if_no_master_follows() {
+    let summary = |since_ms| {
+        let mut scene = Scene::changed(|scene| {
+            scene.status.master = None;
+            scene.status.released = true;
+            scene.status.since_ms = since_ms;
+            scene.status.services[0].state = ServiceState::Idle;
+            scene.status.services[0].node = None;
+            scene.status.services[0].reason = Some("there is no master".into());
+        });
+        let summary = scene.assessed().summary.unwrap();
+        (summary.level.to_string(), summary.headline.unwrap())
+    };
+
+    assert_eq!(summary(50), ("warning".into(), "web is moving to the next master".into()));
+    assert_eq!(summary(60_000), ("alarm".into(), "web is DOWN on all nodes".into()));
 }

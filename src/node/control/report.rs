@@ -104,6 +104,8 @@ pub fn status(view: &View, inputs: StatusInputs) -> StatusReport {
         master: status.master.as_ref().map(master),
         since_ms: milliseconds(status.since),
         reason: reason(status),
+        released: status.master.is_none()
+            && matches!(status.reason, Some(ChangeReason::Released | ChangeReason::Stopped(_))),
         changes: status.changes,
         acting_left_ms: acting_left(status).map(milliseconds),
         lease_left_ms: status.lease_left.map(milliseconds),

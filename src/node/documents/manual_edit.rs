@@ -17,6 +17,7 @@ use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
 use quorate_protocol::membership::{ChangeRefusal, EARLIER_LEASE};
 use quorate_protocol::types::Hash;
+use quorate_settings::ConfigError;
 use quorate_settings::cluster::ClusterDocument;
 use quorate_settings::credentials::{self, Credentials};
 use quorate_settings::edited::EditedDocument;
@@ -344,7 +345,14 @@ impl ManualEdits {
         let hash = self.content_hash(bytes_hash, text, stored_text);
 
         let reviewed = edited.and_then(|edited| {
-            review(old, &edited, clock::wall_ms()).accepted()?;
+            // Nobody can be asked here.
+            let review = review(old, &edited, clock::wall_ms()).accepted()?;
+            if let Some(change) = review.page_changes.first() {
+                let problem = ConfigError::new(file_name, format!("with this edit, {change}"));
+                return Err(
+                    problem.hint("to accept that, use quorate edit or quorate apply --force")
+                );
+            }
             Ok(edited.document)
         });
         let mut document = match reviewed {

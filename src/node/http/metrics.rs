@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_assessment::Causes;
+use quorate_assessment::{Causes, Verdict};
 use quorate_protocol::durable::Document;
 use quorate_settings::hooks::HookName;
 use quorate_storage::histogram::Histogram;
@@ -258,7 +258,7 @@ impl Measured<'_> {
 
         let help = "Whether the service is running on the master.";
         self.write_service_gauge(text, "quorate_service_up", help, |service| {
-            usize::from(service.state == ServiceState::Running && service.keeps_failing.is_none())
+            usize::from(Verdict::of(self.report, service) == Verdict::Running)
         });
 
         let help = "Whether an operator has stopped it.";

@@ -16,13 +16,28 @@ pub(super) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<
         let Some(before) = old.nodes.get(node).filter(|it| it.term != 0) else { continue };
         for (name, service) in &now.services {
             let Some(was) = before.services.get(name) else { continue };
-            if let Some(what) = interruption(was, service, before.term == now.term) {
+            let is_same_term = before.term == now.term;
+            if is_same_term && let Some(why) = new_failure(was, service) {
+                let message = format!("service {name} has failed on {node}: {why}");
+                events.push(DaemonEvent::new(Code::ServiceFailed, message));
+            }
+            if let Some(what) = interruption(was, service, is_same_term) {
                 let message = format!("service {name} {what} on {node}");
                 events.push(DaemonEvent::new(Code::ServiceInterrupted, message));
             }
         }
     }
     events
+}
+
+/// Returns why a service has failed between two reports of a master. After a quick restart, only
+/// `last_failure` shows that.
+fn new_failure<'a>(old: &LocalService, new: &'a LocalService) -> Option<&'a str> {
+    match (old.state, new.state) {
+        (ServiceState::Failed, _) => None,
+        (_, ServiceState::Failed) => new.failure.as_deref(),
+        _ => new.last_failure.as_deref().filter(|_| new.last_failure != old.last_failure),
+    }
 }
 
 /// Describes what has happened to a service between two reports of a master.

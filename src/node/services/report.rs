@@ -155,6 +155,7 @@ impl RecordView<'_> {
         ServiceReport {
             name: name.to_owned(),
             state,
+            verdict: None,
             node: if master.service.is_some() { master.id.map(NodeId::to_string) } else { None },
             since: master.since(state),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),

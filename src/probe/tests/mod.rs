@@ -30,7 +30,7 @@ static EXTENSION: Extension = Extension {
     monitoring_keys: &[],
     read_sections: |table, _| Err(table.problem("the tests of probes read no cluster.yaml")),
     is_fragment: |_| false,
-    review: |_, _| Default::default(),
+    review: |_, _, _| Default::default(),
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,

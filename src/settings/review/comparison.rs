@@ -9,6 +9,7 @@ use std::fmt;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 
 use crate::cluster::{self, ClusterDocument};
+use crate::edited::Omissions;
 use crate::extension;
 use crate::masks::SecretFinder;
 use crate::service::STOPPED_KEY;
@@ -68,7 +69,7 @@ impl fmt::Display for SettingChange {
 /// Returns what the edit from `old` to `new` has changed. This is the part of the review that
 /// describes an edit which is committed already.
 pub fn changes(old: &ClusterDocument, new: &ClusterDocument) -> Vec<SettingChange> {
-    compare(old, new, &extension::review(old, new).renames)
+    compare(old, new, &extension::review(old, new, Omissions::Deliberate).renames)
 }
 
 pub(super) fn compare(

@@ -7,6 +7,7 @@ use super::changes::{PathChange, PathStep, step_names};
 use super::places::noun_of;
 use super::{YamlValue, resolve};
 use crate::cluster::ClusterDocument;
+use crate::edited::Omissions;
 use crate::masks::SecretFinder;
 use crate::review::{self, Rename};
 use crate::yaml::YamlNode;
@@ -39,7 +40,7 @@ pub struct ConcurrentEdits<'a> {
 
 impl<'a> ConcurrentEdits<'a> {
     pub fn between(base: &'a ClusterDocument, now: &'a ClusterDocument) -> Self {
-        Self { base, now, renames: extension::review(base, now).renames }
+        Self { base, now, renames: extension::review(base, now, Omissions::Deliberate).renames }
     }
 
     /// Returns whether the newest revision has all that the form changes. `wanted` is the result of

@@ -83,7 +83,7 @@ const LOOP_WITHIN_MS = 120e3;
 function foldCrashLoop(entries) {
   const last = entries.at(-1), [, service] = last.message.split(' ');
   if (!/^service-(failed|interrupted)$/.test(last.code)) return;
-  const isRestart = ({ code, message }) => /^service-(started|blocked)$/.test(code) && message.split(' ')[1] === service;
+  const isRestart = ({ code, message }) => code !== last.code && /^service-(started|blocked|interrupted)$/.test(code) && message.split(' ')[1] === service;
   const index = entries.findLastIndex(entry => entry !== last && !isRestart(entry)), before = entries[index];
   if (before?.message !== last.message || Date.parse(last.time) - Date.parse(before.time) > LOOP_WITHIN_MS) return;
   const times = (before.times ?? 1) + 1, details = entries.splice(index).flatMap(entry => entry.details);

@@ -8,7 +8,7 @@ import { linksPanel, votes } from './links.js';
 import { adviceLine, button, facts, listPanel, panel, pill } from './parts.js';
 import { may } from './session.js';
 import { firstSteps } from './settings.js';
-import { causes, findings, firstView, isReadOnly, redraw, store } from './store.js';
+import { causes, findings, firstView, isReadOnly, redraw, stateOfLevel, store } from './store.js';
 
 const ROWS_MAX = 60;
 
@@ -110,17 +110,14 @@ function stories() {
 }
 
 function serviceEntry(service) {
-  const { name, state, node, since, addresses = [], reason, nodes } = service;
-  const tone = service.keeps_failing ? 'down' : { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
-  const word = service.waits_for ? 'waiting' : service.keeps_failing && state === 'running' ? 'failing' : state;
-  const where = state === 'idle' ? 'runs nowhere' : word + (node && state !== 'stopped' ? ` on ${node}` : '');
+  const { name, state, verdict, node, since, addresses = [], reason, nodes } = service;
   // As in `quorate service list`: the daemon's verdict on each node to which it could move.
   const others = nodes.filter(one => one.node !== node), ready = others.filter(one => one.ready).map(one => one.node);
   // The findings give the error message of a failed run.
   const hasFailed = one => findings().some(finding => finding.service === name && finding.node === one.node && isFailedRun(finding));
   const hindered = others.filter(one => one.obstacle), failed = hindered.filter(hasFailed).map(one => one.node);
   return h('li.ends.wrap', { key: name }, h('div',
-    h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
+    h('p', h('b', name), ' ', pill(stateOfLevel(verdict.level), verdict.text), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
     reason && state !== 'failed' && h('p.warning', reason),
     h('p.soft', `Ready to take over: ${store.status.quorum.ok ? ready.join(', ') || 'none' : 'none, because no node can be elected'}`),
     failed.length > 0 && h('p.warning', `It has failed on ${failed.join(', ')}, which ${failed.length > 1 ? 'are' : 'is'} not eligible.`),

@@ -131,9 +131,9 @@ export function nodeControls({ id, role, heard, isMaster }) {
   const standby = () => override({ path, set: { by, since: utcTime(Date.now()) } }, `${id} is on standby`, isOnStandby);
   const transfer = () => acrossHandover(ask('transfer', { to: id }).then(report => report.message), `${id} is master`, status => status.master?.id === id);
   return [
-    heard && !isMaster && !isOnStandby(store.status) && confirmed('Make master', id, ['The master stops its services and programs, and this node starts them.', failbackRemark(id)], transfer),
+    heard && !isMaster && !isOnStandby(store.status) && confirmed('Make master', id, [`The master stops its services and programs, and ${id} starts them.`, failbackRemark(id)], transfer),
     isOnStandby(store.status) ? action('End standby', () => override({ path }, `${id} is online`, status => !isOnStandby(status)), { about: id })
-      : confirmed('Standby', id, `It is then master only if no other node can be.${isMaster ? ' It hands over now.' : ''}`, standby),
+      : confirmed('Standby', id, `It is then master only if no other node can be.${isMaster ? ' If there is one, it hands over now.' : ''}`, standby),
   ];
 }
 

@@ -24,7 +24,7 @@ const valueAt = (tree, path) => path.reduce((value, step) =>
   Array.isArray(value) && typeof step === 'string' ? value.find(entry => `${entry.name ?? entry.id ?? entry}` === step) : value?.[step], tree);
 
 /** `outcome`, and what else the node has changed for that edit. The operator has agreed to lost windows beforehand. */
-export const withEffects = (outcome, { review }) => [outcome, ...[...review.references, ...review.publications].map(asSentence)].join(' ');
+export const withEffects = (outcome, { review }) => [outcome, ...review.references.map(asSentence)].join(' ');
 
 /** A generated form for the value at `path`, on the newest cluster.yaml. */
 export class Draft {
@@ -209,13 +209,14 @@ export const resumeChecks = names => setPaused(names).then(() => `Resumed ${name
 /** Asks before it removes entries, and lists the references that the node takes along. */
 export async function askToRemove(section, names, consequence) {
   const changes = names.map(name => ({ path: [section, name] })), what = named(section, names);
-  const { references, lost_windows: accepted, publications } = await post('/probe', { base: (await currentDocument()).revision, changes });
+  const { references, lost_windows, page_changes } = await post('/probe', { base: (await currentDocument()).revision, changes });
+  const accepted = [...lost_windows, ...page_changes];
   const Remove = async () => {
     const { review } = await edit(() => changes, { accepted });
     if (route().view === 'check') navigate('/');
     return [`Removed ${what}.`, ...review.references.filter(effect => !references.includes(effect)).map(asSentence)].join(' ');
   };
-  openDialog(`Remove: ${what}`, [h('p', consequence), sentences([...references, ...accepted, ...publications])], { Remove });
+  openDialog(`Remove: ${what}`, [h('p', consequence), sentences([...references, ...accepted])], { Remove });
 }
 
 export const askToRemoveChecks = names => askToRemove('checks', names, names.length === 1 ? 'It is no longer probed, and its open incident ends.'

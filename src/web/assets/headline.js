@@ -2,7 +2,7 @@
 
 import { isFailing } from './checks.js';
 import { grouped } from './dom.js';
-import { causes, store, subject } from './store.js';
+import { causes, stateOfLevel, store, subject } from './store.js';
 
 const having = state => store.checks.checks.filter(check => check.state === state && (!check.planned || state === 'up'));
 
@@ -24,17 +24,14 @@ function withoutVerdict() {
 /** The checks themselves name the targets of these findings. */
 const ABOUT_TARGETS = ['targets-down', 'targets-impaired'];
 
-/** The findings that programs are stopped on request. */
-const STOPS = ['service-held', 'suspended'];
-
 /** A line for each code of `findings`, in their order. */
 const linesOf = findings => [...grouped(findings, finding => finding.code).values()]
   .map(([{ state, message }, ...more]) => [state, more.length ? `${message} (and ${more.length} more like it)` : message]);
 
 /** The lines of the form [state, text], of which the first is the headline. */
 export function headline() {
-  const { level, text, headline: brief } = store.status.summary, all = causes().filter(finding => finding.state);
-  const tone = { good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' }[level] ?? 'unknown';
+  const { level, text, headline: brief, interrupted } = store.status.summary, all = causes().filter(finding => finding.state);
+  const tone = stateOfLevel(level);
   // The node's own headline says what the users of the services notice. The details follow it.
   const led = lines => [[tone, brief], ...lines.filter(([, words]) => words !== brief)];
   if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, text], ...linesOf(all.slice(1))];
@@ -54,10 +51,9 @@ export function headline() {
     ['warning', named(having('warning'), 'up, with a warning')],
     ['maintenance', named(planned, 'under planned maintenance')],
   ];
-  // Checks that are up say nothing about a program that an operator has stopped.
-  const isStopped = all.some(finding => STOPS.includes(finding.code));
   const calm = [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
-  if (!problems.length) return isStopped ? led(calm) : calm;
+  // Checks that are up say nothing about a program that is not running.
+  if (!problems.length) return interrupted ? led(calm) : calm;
   // The size of the cluster is no news during an outage.
   return [...withBrief(problems), ...lesser.filter(([state, words]) => state === 'warning' && words), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && ![...ABOUT_TARGETS, 'one-failure'].includes(code)))];
 }

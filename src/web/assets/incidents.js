@@ -63,8 +63,10 @@ function silenceEntries(silences) {
 
 export function incidentsView() {
   const { incidents = [], silences = [], notes = [] } = store.incidents ?? {}, open = openIncidents();
+  const isCurrent = !store.checks || Boolean(store.checks.master);
+  const remark = isCurrent ? !open.length && 'No open incidents.' : 'Without a master, this node does not know which incidents are open.';
   return [
-    listPanel('Open', open.length ? open.map(openEntry) : [h('li.soft', 'No open incidents.')], incidentControls()),
+    listPanel('Open', [...remark ? [h('li.soft', remark)] : [], ...open.map(openEntry)], incidentControls()),
     listPanel('Silences', silenceEntries(silences)),
     windowsPanel(),
     listPanel('Notes', notes.map(note => h('li.ends', { key: note.number }, noteText(note), removeNote(note)))),

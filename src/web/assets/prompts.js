@@ -44,7 +44,7 @@ export function withPassword(refusal, send) {
 /** For each kind of effect that needs consent: the question, the button that agrees, and what a refusal means. */
 const QUESTIONS = {
   lost_windows: ['Remove planned maintenance?', 'Remove and save', 'nothing was changed, so the planned maintenance stays'],
-  moved_histories: ['Show the history on another page?', 'Move and save', 'nothing was changed. For another customer, add a new check'],
+  page_changes: ['Change what a public page shows?', 'Change and save', 'nothing was changed, so the public pages stay as they are'],
 };
 
 /** The kind of effect to which `error` asks consent, if any. */

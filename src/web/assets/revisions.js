@@ -33,14 +33,14 @@ async function showRevision(revision, previous) {
 async function goBack(revision) {
   const review = await post('/restore', { revision, preview: true }), { base, changes, diff, refusals } = review;
   const restore = async () => {
-    await post('/restore', { base, revision, accepted: [...review.lost_windows, ...review.moved_histories] });
+    await post('/restore', { base, revision, accepted: [...review.lost_windows, ...review.page_changes] });
     return `Went back to revision ${revision}.`;
   };
   const effect = !diff.length ? 'would change nothing.' : changes.length ? 'has these effects:' : 'changes only comments or the layout.';
   openDialog(`Go back to revision ${revision}`, [
     refusals.map(refusal => h('p.alarm', 'This cannot be done. ', withCode(asSentence(refusal)))),
     h('p', `Going back ${effect}`),
-    sentences([...changes, ...review.secrets, ...review.publications, ...review.moved_histories, ...review.warnings]),
+    sentences([...changes, ...review.secrets, ...review.references, ...review.page_changes, ...review.warnings]),
     diffLines(diff),
     h('small', 'Nodes, operators, invitations, web access, stopped services and the maintenance mode stay as they are.'),
   ], diff.length && !refusals.length ? { 'Go back': restore } : {});

@@ -44,6 +44,9 @@ export const checkPath = name => `/checks/${encodeURIComponent(name)}`;
 /** The state that stands for each effect of a finding, the gravest first. */
 const EFFECTS = { outage: 'down', risk: 'partly', expected: 'maintenance', none: null };
 
+/** The state that stands for a level of the summary, or of the verdict on a service. */
+export const stateOfLevel = level => ({ good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' })[level] ?? 'unknown';
+
 /** The findings, each with its `state`. An effect that only a later release knows counts as a risk. */
 export function findings() {
   return store.status.findings.map(finding => ({ ...finding, state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use quorate_alerting::record::Announcement;
 use quorate_monitor::daemon::report::time;
 use quorate_monitor::formats::PublicState;
 use quorate_protocol::time::WallTime;
@@ -17,7 +18,7 @@ use serde::Serialize;
 
 use crate::public::files::{escaped, escaped_lines};
 use crate::public::incidents::PublicIncident;
-use crate::public::status::PublicStatus;
+use crate::public::status::{PublicCheck, PublicStatus};
 
 struct Entry {
     id: String,
@@ -93,6 +94,8 @@ pub(super) fn json(status: &PublicStatus) -> HttpResponse {
 /// Returns the feed entries for the page's incidents and notes, newest first.
 fn entries(status: &PublicStatus) -> Vec<Entry> {
     let mut entries: Vec<_> = status.incidents.iter().flat_map(entries_of).collect();
+    entries.extend(status.withdrawn.iter().filter_map(|it| withdrawal(status, it)));
+    entries.extend(status.checks.iter().filter_map(|check| resumption(status, check)));
     for note in &status.notes {
         let title = note.check.as_ref().map_or("Notice".into(), |it| format!("Update on {it}"));
         let id = format!("urn:quorate:note:{}", note.number);
@@ -105,6 +108,36 @@ fn entries(status: &PublicStatus) -> Vec<Entry> {
     entries
 }
 
+/// Returns the entry that closes an incident whose check the page has lost, unless the check is back.
+fn withdrawal(status: &PublicStatus, announcement: &Announcement) -> Option<Entry> {
+    let Announcement { check, incident, withdrawn, .. } = announcement;
+    if status.checks.iter().any(|it| it.name == *check) {
+        return None;
+    }
+    Some(Entry {
+        id: format!("urn:quorate:up:{incident}"),
+        at: (*withdrawn)?,
+        title: format!("{check} is no longer monitored"),
+        text: format!("This page no longer shows {check}."),
+    })
+}
+
+/// Returns the entry for a check that is up, if the last entry about it was that it is no longer
+/// monitored.
+fn resumption(status: &PublicStatus, check: &PublicCheck) -> Option<Entry> {
+    let latest = check.latest.as_ref()?;
+    let was_lost = status.withdrawn.iter().any(|it| it.incident == latest.number);
+    if !latest.is_withdrawn && !was_lost {
+        return None;
+    }
+    Some(Entry {
+        id: format!("urn:quorate:resumed:{}", latest.number),
+        at: check.up_since?.max(latest.ended?),
+        title: format!("{} is operational again", check.name),
+        text: format!("{} is monitored again, and is up.", check.name),
+    })
+}
+
 /// Returns the entries for the start of `incident`, for its last relapse, and for its end.
 fn entries_of(incident: &PublicIncident) -> Vec<Entry> {
     let PublicIncident { number, check, since, ended, relapsed, state, .. } = incident;
@@ -113,8 +146,10 @@ fn entries_of(incident: &PublicIncident) -> Vec<Entry> {
     } else {
         ("went down", "has recovered")
     };
+    // An outage that spreads from a minority of the nodes is announced again.
+    let is_minor = *state == PublicState::Degraded && !incident.is_warning;
     let failure = |id: &str, at: WallTime, again: &str| Entry {
-        id: format!("urn:quorate:down:{id}"),
+        id: format!("urn:quorate:{}:{id}", if is_minor { "degraded" } else { "down" }),
         at,
         title: format!("{check} is {}{again}", state.word()),
         text: format!("{check} {began}{again} at {}.", time(at)),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_alerting::config::CheckPolicy;
-use quorate_alerting::record::{CheckState, Note, Subject};
+use quorate_alerting::record::{Announcement, CheckState, Note, Subject};
 use quorate_monitor::daemon::http::uptime::{downtimes, total};
 use quorate_monitor::daemon::{MonitorView, report};
 use quorate_monitor::formats::{
@@ -41,6 +41,8 @@ pub(super) struct PublicStatus {
     pub(super) incidents: Vec<PublicIncident>,
     /// The notes that were posted for this page, newest first.
     pub(super) notes: Vec<Note>,
+    /// The incidents that were open when the page lost their check.
+    pub(super) withdrawn: Vec<Announcement>,
 }
 
 #[derive(Clone, Debug)]
@@ -49,6 +51,10 @@ pub(super) struct PublicCheck {
     pub(super) state: PublicState,
     /// Whether the check was paused during an outage or a warning, whose end is therefore unknown.
     is_unresolved: bool,
+    /// When the check last began to be up, if it is up now.
+    pub(super) up_since: Option<WallTime>,
+    /// The gravest open incident of the check, or else the one that has ended last.
+    pub(super) latest: Option<PublicIncident>,
     /// The uptime over the last 30 days, in parts per million.
     pub(super) uptime_ppm: Option<u64>,
     /// The mean latency over today and yesterday, in microseconds.
@@ -68,6 +74,7 @@ pub(super) struct PublicFacts<'a> {
     from: WallTime,
     /// The incidents that overlap the period that the pages cover, in the order of a page.
     incidents: Vec<PublicIncident>,
+    latest: BTreeMap<Name, PublicIncident>,
     /// The checks that have been evaluated so far.
     checks: BTreeMap<Name, PublicCheck>,
 }
@@ -77,17 +84,19 @@ impl<'a> PublicFacts<'a> {
         let now = view.now.wall;
         let planned = report::planned_work(view);
         let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
-        let mut incidents = view.all_incidents(history);
+        let mut incidents = view.with_dependent_outages(history);
         incidents.retain(|incident| incident.ended.unwrap_or(now) >= from);
         let incidents = incidents::of_visitors(&incidents);
-        Self { view, history, planned, from, incidents, checks: BTreeMap::new() }
+        let latest = incidents::latest_of_each(&incidents);
+        Self { view, history, planned, from, incidents, latest, checks: BTreeMap::new() }
     }
 
     /// Returns the public form of `check`, which is evaluated on first use and then cached.
     fn evaluate_once(&mut self, check: &Check) -> Option<PublicCheck> {
         let policy = self.view.settings.config.checks.get(&check.name)?;
         let is_planned = self.planned.contains(&check.name);
-        let assess = || PublicCheck::of(check, policy, is_planned, self.view, self.history);
+        let latest = self.latest.get(&check.name);
+        let assess = || PublicCheck::of(check, policy, is_planned, latest, self.view, self.history);
         Some(self.checks.entry(check.name.clone()).or_insert_with(assess).clone())
     }
 }
@@ -107,12 +116,16 @@ impl PublicStatus {
         let recent_notes = view.record.notes.iter().rev().filter(|note| note.at >= facts.from);
         let notes = recent_notes.filter(|note| note.is_on(name, &view.settings.config));
 
+        let announcements = view.record.announcements.iter();
+        let withdrawn = announcements.filter(|it| *it.page == *name && it.withdrawn.is_some());
+
         Self {
             name: name.to_owned(),
             title: head.title().to_owned(),
             now: view.now.wall,
             incidents: incidents::on_page(&facts.incidents, &names),
             notes: notes.cloned().collect(),
+            withdrawn: withdrawn.cloned().collect(),
             checks,
         }
     }
@@ -195,19 +208,33 @@ impl PublicCheck {
         check: &Check,
         policy: &CheckPolicy,
         is_planned: bool,
+        latest: Option<&PublicIncident>,
         view: &MonitorView,
         history: &UptimeHistory,
     ) -> Self {
         let name = check.name.clone();
         let now = view.now.wall;
-        let (measured, days) = worst_of_subjects(&name, policy, view, history);
+        let days = worst_days(&name, policy, view, history);
+        let recorded =
+            || Subject::all_of(&name, policy).filter_map(|it| view.record.states.get(&it));
+        let changed = recorded().map(|it| it.since).max();
 
-        // Planned maintenance hides every measured state except `Paused`.
-        let is_hidden = is_planned && measured != PublicState::Paused;
-        let state = if is_hidden { PublicState::Maintenance } else { measured };
+        // Only an incident makes a check down or degraded. A failure without one is planned work, or
+        // has a cause that says nothing about the target, such as the nodes' own uplink.
+        let is_up =
+            |subject| matches!(report::state(view, &subject), CheckState::Up | CheckState::Partly);
+        let state = match latest.filter(|it| it.ended.is_none() && view.master.is_some()) {
+            _ if policy.is_paused => PublicState::Paused,
+            Some(open) => open.state,
+            None if is_planned => PublicState::Maintenance,
+            None if Subject::all_of(&name, policy).all(is_up) => PublicState::Up,
+            None => PublicState::Unknown,
+        };
 
         let mut maintenance = AnnouncedMaintenance::next_window(view, &name);
-        if is_planned && let Some(silence) = view.record.silence_of(&name, now) {
+        if state == PublicState::Maintenance
+            && let Some(silence) = view.record.silence_of(&name, now)
+        {
             maintenance = maintenance.with_silence(silence.until, now);
         }
 
@@ -228,38 +255,30 @@ impl PublicCheck {
 
         let uptime_ppm = total(last_days(&days, 30)).up_ppm();
         let latency_us = total(last_days(&days, 2)).latency_us;
-        let is_unresolved = policy.is_paused && was_failing(&name, policy, view);
-        Self { name, state, is_unresolved, uptime_ppm, latency_us, report }
+        // The incident is open until the master has noticed the pause.
+        let was_cut_short =
+            |it: &PublicIncident| it.ended.is_none() || (it.is_withdrawn && it.ended >= changed);
+        let is_unresolved = policy.is_paused && latest.is_some_and(was_cut_short);
+        let up_since = changed.filter(|_| state == PublicState::Up);
+        let latest = latest.cloned();
+        Self { name, state, is_unresolved, up_since, latest, uptime_ppm, latency_us, report }
     }
 }
 
-/// Returns whether visitors saw the paused check `name` as down or degraded before its pause. The
-/// record has that state until the master has noticed the pause.
-fn was_failing(name: &Name, policy: &CheckPolicy, view: &MonitorView) -> bool {
-    let recorded = Subject::all_of(name, policy).filter_map(|it| view.record.states.get(&it));
-    let mut states = recorded.map(|it| public_state(it.paused_in.unwrap_or(it.state), policy));
-    states.any(|state| state >= PublicState::Degraded)
-}
-
-/// Returns the worst state of the check `name` on any node, and its worst uptime for each day,
-/// oldest first.
+/// Returns the worst uptime of the check `name` on any node for each day, oldest first.
 ///
-/// A check with `on: each` has a separate `Subject`, with its own state and history, for each node.
-/// Any other check has a single subject.
-fn worst_of_subjects(
+/// A check with `on: each` has a separate `Subject`, with its own history, for each node. Any other
+/// check has a single subject.
+fn worst_days(
     name: &Name,
     policy: &CheckPolicy,
     view: &MonitorView,
     history: &UptimeHistory,
-) -> (PublicState, Vec<Uptime>) {
+) -> Vec<Uptime> {
     let now = view.now.wall;
-    // `PublicState` is ordered by seriousness, and `Paused` is the least serious state.
-    let mut state = PublicState::Paused;
     let mut days = Vec::new();
 
     for subject in Subject::all_of(name, policy) {
-        state = state.max(public_state(report::state(view, &subject), policy));
-
         let series = history.series(&view.history_of(&subject), SampleStep::Day, DAYS, now);
         days.resize(series.len(), Uptime::default());
         for (worst, day) in days.iter_mut().zip(series) {
@@ -267,19 +286,7 @@ fn worst_of_subjects(
             *worst = core::cmp::max_by_key(*worst, day, |it| (it.down_s, it.up_s));
         }
     }
-
-    (state, days)
-}
-
-fn public_state(state: CheckState, policy: &CheckPolicy) -> PublicState {
-    match state {
-        CheckState::Partly if policy.alerts_if_partly => PublicState::Degraded,
-        CheckState::Warning => PublicState::Degraded,
-        CheckState::Up | CheckState::Partly => PublicState::Up,
-        CheckState::Down | CheckState::Unreachable => PublicState::Down,
-        CheckState::Paused => PublicState::Paused,
-        CheckState::Unknown => PublicState::Unknown,
-    }
+    days
 }
 
 fn last_days(days: &[Uptime], count: usize) -> &[Uptime] {

@@ -1,5 +1,6 @@
 //! A property of the public pages: after any sequence of edits, notes and "Go back", no page, feed
-//! or badge shows a check or a note that was not explicitly published there (M36).
+//! or badge shows a check or a note that was not explicitly published there, and no page loses a
+//! check, unless the user has asked for that or has agreed (M36). Every edit can be undone.
 //!
 //! The test has its own account of what the user has asked for, and knows nothing of the review.
 
@@ -29,6 +30,8 @@ type Placement = (String, String);
 struct Request {
     edit: YamlEdit,
     asks_for: Vec<Placement>,
+    /// The page that the words remove, or the check that they take off its pages.
+    withdraws: Option<&'static str>,
 }
 
 struct Run {
@@ -43,7 +46,7 @@ struct Run {
 
 #[derive(Default, Debug)]
 struct Counts {
-    refusals: usize,
+    questions: usize,
     publications: usize,
     shown_notes: usize,
     withheld_notes: usize,
@@ -63,8 +66,8 @@ fn no_page_shows_a_check_or_a_note_that_was_not_published_there() {
         counts = run.counts;
     }
 
-    let Counts { refusals, publications, shown_notes, withheld_notes } = counts;
-    let all = [refusals, publications, shown_notes, withheld_notes];
+    let Counts { questions, publications, shown_notes, withheld_notes } = counts;
+    let all = [questions, publications, shown_notes, withheld_notes];
     assert!(all.iter().all(|count| *count > 20), "{counts:?}");
 }
 
@@ -72,25 +75,46 @@ impl Run {
     fn step(&mut self, step: usize, place: &str) {
         let before = self.shown(&CHECKS);
         let mut allowed = before.clone();
+        let mut required = before.clone();
+        let mut has_agreed = false;
         match self.below(10) {
             0 | 1 => self.post(&format!("note-{step:03}"), &before),
             2 => {
                 let index = self.below(self.revisions.len());
                 let (text, shown) = self.revisions[index].clone();
-                allowed.extend(shown);
+                required.retain(|it| shown.contains(it));
+                allowed.extend(shown.iter().cloned());
                 let edited = changes::going_back(&stored(&text).source, &self.site.document);
-                self.commit(edited.unwrap());
+                self.commit(edited.unwrap(), true);
+                assert_eq!(self.shown(&CHECKS), shown, "{place}: every edit can be undone");
             }
             _ => {
-                let Request { edit, asks_for } = self.request();
+                let Request { edit, asks_for, withdraws } = self.request();
+                // The page of a group takes its checks off the main page.
+                for (_, check) in asks_for.iter().filter(|(page, _)| page != MAIN) {
+                    required.remove(&(MAIN.to_owned(), check.clone()));
+                }
                 allowed.extend(asks_for);
-                self.commit(EditedDocument::of_keys(&self.site.document, &[edit]).unwrap());
+                required
+                    .retain(|(page, check)| ![&**page, &**check].map(Some).contains(&withdraws));
+                let edited = EditedDocument::of_keys(&self.site.document, &[edit]).unwrap();
+                let agrees = self.below(2) == 0;
+                has_agreed = self.commit(edited, agrees) && agrees;
             }
         }
 
         let checks = self.shown(&CHECKS);
         let text = self.site.document.text();
-        assert!(checks.is_subset(&allowed), "{place}: {checks:?} exceeds {allowed:?} in\n{text}");
+        if !has_agreed {
+            assert!(
+                checks.is_subset(&allowed),
+                "{place}: {checks:?} exceeds {allowed:?} in\n{text}"
+            );
+            assert!(
+                checks.is_superset(&required),
+                "{place}: {checks:?} lacks {required:?} in\n{text}"
+            );
+        }
         self.counts.publications += checks.difference(&before).count();
 
         let texts: Vec<&str> = self.notes.keys().map(String::as_str).collect();
@@ -124,14 +148,18 @@ impl Run {
             let pages = settings.pages.iter().filter(|it| Some(&*it.groups[0]) == group);
             pages.map(|page| (page.name.to_string(), check.to_owned())).collect()
         };
-        // Naming a group publishes no check that is hidden.
-        let into_group =
-            if stored.is_public == Some(false) { Vec::new() } else { on_pages_of(Some(group)) };
         let own_pages = on_pages_of(stored.group.as_deref());
         let set = |key, value| YamlEdit::at(&["checks", check, key], value);
 
-        let (edit, asks_for) = match self.below(9) {
-            0 | 1 => (set("group", Some(word(group))), into_group),
+        let kind = self.below(9);
+        let page = self.pick(&PAGES);
+        let withdraws = match kind {
+            4 | 5 => Some(check),
+            7 => Some(page),
+            _ => None,
+        };
+        let (edit, asks_for) = match kind {
+            0 | 1 => (set("group", Some(word(group))), Vec::new()),
             2 | 3 if own_pages.is_empty() => {
                 (set("public", Some(YamlValue::Switch(true))), vec![(MAIN.into(), check.into())])
             }
@@ -140,34 +168,39 @@ impl Run {
             5 => (set("public", None), own_pages),
             6 => {
                 let pairs = [("name", check), ("beat", "1h"), ("group", group)];
-                (YamlEdit::PutEntry("checks", entry(&pairs)), into_group)
+                (YamlEdit::PutEntry("checks", entry(&pairs)), Vec::new())
             }
-            7 => (YamlEdit::RemoveEntry("pages", self.pick(&PAGES).into()), Vec::new()),
+            7 => (YamlEdit::RemoveEntry("pages", page.into()), Vec::new()),
             _ => {
-                let page = self.pick(&PAGES);
                 let group = self.pick(&GROUPS[..2]);
-                let members = settings
-                    .checks
-                    .iter()
-                    .filter(|it| it.group.as_deref() == Some(group) && it.is_public != Some(false));
+                let has_page = !on_pages_of(Some(group)).is_empty();
+                let is_new = settings.pages.iter().all(|it| *it.name != *page);
+                let members = settings.checks.iter().filter(|it| {
+                    let follows = it.is_public.is_none_or(|is_public| is_public && is_new);
+                    it.group.as_deref() == Some(group) && follows && !has_page
+                });
                 let asks_for = members.map(|it| (page.into(), it.name.to_string())).collect();
                 (YamlEdit::PutEntry("pages", entry(&[("name", page), ("group", group)])), asks_for)
             }
         };
-        Request { edit, asks_for }
+        Request { edit, asks_for, withdraws }
     }
 
-    /// Commits `edited`, unless the review refuses it.
-    fn commit(&mut self, edited: EditedDocument) {
-        if review(&self.site.document, &edited, self.site.now.wall.0).accepted().is_err() {
-            self.counts.refusals += 1;
-            return;
+    /// Commits `edited`, unless the review has a question to which the user does not agree. Returns
+    /// whether there was a question.
+    fn commit(&mut self, edited: EditedDocument, agrees: bool) -> bool {
+        let review = review(&self.site.document, &edited, self.site.now.wall.0).accepted().unwrap();
+        let is_asked = !review.page_changes.is_empty();
+        self.counts.questions += usize::from(is_asked);
+        if is_asked && !agrees {
+            return true;
         }
 
         let old = std::mem::replace(&mut self.site.document, edited.document);
         self.follow_renamed_page(&old);
         self.site.run_for(1);
         self.revisions.push((self.site.document.text().to_owned(), self.shown(&CHECKS)));
+        is_asked
     }
 
     /// A page that vanishes while another appears with the same group has only a new address.

@@ -143,3 +143,61 @@ fn a_note_is_listed_only_under_the_incident_during_which_it_was_posted() {
     let places = [0, 1, 2].map(|index| &status["notes"][index]["incident"]);
     assert_eq!(places, [second, &Value::Null, first]);
 }
+
+#[test]
+fn a_pause_during_planned_work_leaves_the_page_operational() {
+    let mut site = Site::new(CHECKS);
+    site.beat("wiki", None);
+    site.command(MonitorCommand::Silence {
+        check: Some("shop".into()),
+        for_ms: 60_000,
+        by: "".into(),
+    });
+    site.beat("shop", Some("broken"));
+
+    site.set_paused(true);
+    site.run_for(2);
+    assert_eq!(site.json("status.json")["headline"], "All systems operational");
+}
+
+#[test]
+fn an_outage_behind_a_private_dependency_is_an_incident_with_its_notes_and_then_history() {
+    let mut site = Site::new(
+        "checks: [{name: db, beat: 1h}, {name: shop, beat: 1h, needs: [db], public: true}]",
+    );
+    let mut subscriber = Subscriber::default();
+    site.beat("db", Some("broken"));
+    site.beat("shop", Some("no database"));
+    assert_eq!(subscriber.poll(&site), "shop is down");
+    site.command(MonitorCommand::AddNote { check: Some("shop".into()), text: "Soon".into() });
+
+    site.beat("shop", None);
+    assert_eq!(subscriber.poll(&site), "shop has recovered");
+    let status = site.json("status.json");
+    assert_eq!(status["incidents"].as_array().unwrap().len(), 1);
+    assert_eq!(status["notes"][0]["incident"], status["incidents"][0]["number"]);
+    assert!(site.record.incidents.iter().all(|it| !it.is_dependent || it.recipients.is_empty()));
+}
+
+#[test]
+fn an_outage_behind_the_uplink_is_unknown_and_one_of_a_minority_is_degraded_everywhere() {
+    let mut site = Site::new(CHECKS);
+    site.beat("wiki", None);
+    site.beat("shop", Some("broken"));
+    let down = Arc::clone(&site.record);
+    let mut subscriber = Subscriber::default();
+
+    Arc::make_mut(&mut site.record).incidents[0].is_behind_uplink = true;
+    let status = site.json("status.json");
+    assert_eq!(status["headline"], "The status of shop is unknown");
+    assert_eq!((&status["incidents"], subscriber.poll(&site)), (&json!([]), ""));
+
+    site.record = Arc::clone(&down);
+    Arc::make_mut(&mut site.record).incidents[0].is_minor = true;
+    let status = site.json("status.json");
+    assert_eq!([&status["state"], &status["incidents"][0]["state"]], ["degraded"; 2]);
+    assert_eq!(subscriber.poll(&site), "shop is degraded");
+
+    site.record = down;
+    assert_eq!(subscriber.poll(&site), "shop is down");
+}

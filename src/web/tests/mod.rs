@@ -8,6 +8,7 @@ mod audiences;
 mod feeds;
 mod passwords;
 mod site;
+mod timelines;
 mod web;
 
 test_common::before_tests!({

@@ -1,6 +1,5 @@
 //! The public pages of a cluster whose master and clock the test drives.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_alerting::command::MonitorCommand;
@@ -9,6 +8,7 @@ use quorate_alerting::probing::reports::ReportTable;
 use quorate_alerting::record::Record;
 use quorate_alerting::time::Now;
 use quorate_monitor::daemon::MonitorView;
+use quorate_monitor::daemon::windows::Windows;
 use quorate_monitor::history::UptimeHistory;
 use quorate_monitor::settings::{FullSections, Monitoring};
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -51,11 +51,13 @@ impl Site {
     /// Lets the master take a step each second, and commits the results.
     pub(super) fn run_for(&mut self, seconds: u64) {
         let settings = self.settings();
+        let windows = Windows::new(&settings);
         for _ in 0..seconds {
             let second = std::time::Duration::from_secs(1);
             self.now =
                 Now { wall: self.now.wall.after(second), local: self.now.local.after(second) };
-            self.master.step(&settings.config, &ReportTable::default(), &BTreeSet::new(), self.now);
+            let active = windows.active(self.now.wall);
+            self.master.step(&settings.config, &ReportTable::default(), &active, self.now);
             if let Some(record) = self.master.propose(self.now) {
                 self.master.proposal_committed();
                 self.record = record;
@@ -73,7 +75,7 @@ impl Site {
             settings: self.settings(),
             record: Arc::clone(&self.record),
             reports: Arc::default(),
-            windows: Arc::default(),
+            windows: Arc::new(Windows::new(&self.settings())),
             node: "alpha".into(),
             master: Some("alpha".into()),
             term: Term(1),

@@ -194,7 +194,7 @@ codes! {
             "An operator has sent a signal to the program of a service, with quorate service signal.",
             "Nothing.";
         ServiceFailed = "service-failed" [warning]:
-            "A service does not work on this master. Its steps are restarted; after a second \
+            "A service does not work on the master. Its steps are restarted; after a second \
              failure mastership moves, unless the service has on_fail: alert.",
             "Read the reason in the message, and the log of the service runner.";
         ServiceStopForced = "service-stop-forced" [warning]:

@@ -31,7 +31,7 @@ fn edit(node: &Node, script: &str) -> Outcome {
 }
 
 #[test]
-fn no_way_to_edit_moves_the_check_of_a_page_to_the_main_page() {
+fn no_way_to_edit_moves_the_check_of_a_page_to_the_main_page_without_consent() {
     let cluster = one_node_after(&[
         "check,add,erp,beat=1h,group=Acme,public=true",
         "page,add,acme,group=Acme",
@@ -39,12 +39,12 @@ fn no_way_to_edit_moves_the_check_of_a_page_to_the_main_page() {
     let node = &cluster.nodes[0];
     let shown = node.ask(&["show"]).printed();
     let (without_page, _) = shown.split_once("pages:").unwrap();
-    let why = ["the main public page would then show erp"];
+    let why = ["the main public page begins to show erp", "--force"];
 
-    node.ask(&["page", "remove", "acme"]).refused(65, &why);
-    node.ask(&["apply", "--revision", "2"]).refused(65, &why);
-    apply(&cluster, without_page).refused(65, &why);
-    edit(node, "/^pages:/,$d").refused(65, &why);
+    node.ask(&["page", "remove", "acme"]).refused(107, &why);
+    node.ask(&["apply", "--revision", "2"]).refused(107, &why);
+    apply(&cluster, without_page).refused(107, &why);
+    edit(node, "/^pages:/,$d").refused(107, &why);
 
     let file = node.state().join("cluster.yaml");
     eventually("the file is exported", || (fs::read_to_string(&file).ok()? == shown).then_some(()));
@@ -55,7 +55,7 @@ fn no_way_to_edit_moves_the_check_of_a_page_to_the_main_page() {
     assert_eq!(node.ask(&["show"]).printed(), shown);
 
     // The way that the refusal names is open.
-    apply(&cluster, &without_page.replace("public: true", "public: false")).printed();
+    node.ask(&["page", "remove", "acme", "--force"]).printed();
 }
 
 #[test]

@@ -64,9 +64,11 @@ pub(super) fn open_incident<'a>(
     }
 
     let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
+    let is_minor = !is_warning && state.state == CheckState::Partly;
 
     let incident = record.begin_incident(subject.clone(), reason, now);
     incident.first_failure = first_failure;
+    incident.is_minor = is_minor;
     incident.is_behind_uplink = is_behind_uplink;
     incident.classify(check, is_warning);
     incident.is_partial = is_partial;
@@ -175,6 +177,7 @@ pub(super) fn continue_incident(
     let state = &record.states[subject];
     let incident = &mut record.incidents[index];
     let has_problem = state.has_problem(is_warning);
+    incident.is_minor &= state.state != CheckState::Down;
 
     // Keep the reason for an outage up to date with the job's latest error message.
     if !is_warning && let Some(failure) = &state.beat_failure {

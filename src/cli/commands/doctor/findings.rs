@@ -110,7 +110,11 @@ impl Diagnosis {
         };
         let level =
             if *weight == Weight::Problem { SummaryLevel::Alarm } else { SummaryLevel::Warning };
-        SummaryReport { level: level.into(), text: format!("{message}; {advice}"), headline: None }
+        SummaryReport {
+            level: level.into(),
+            text: format!("{message}; {advice}"),
+            ..SummaryReport::all_is_well()
+        }
     }
 
     /// Returns the warnings and problems that are root causes, and not consequences of another

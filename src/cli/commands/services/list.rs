@@ -1,5 +1,6 @@
 //! `quorate service list` and `quorate service show`, which print the state of the services.
 
+use quorate_assessment::Verdict;
 use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_settings::paths::Paths;
 use quorate_settings::{masks, names, service};
@@ -8,6 +9,7 @@ use quorate_wire::control::{SCHEMA, StatusReport};
 use quorate_wire::findings::Finding;
 use quorate_wire::service_programs::{ProgramAction, ProgramAnswer, ServiceProcess};
 use quorate_wire::services::{ServiceReport, ServiceState};
+use quorate_wire::words::SummaryLevel;
 use serde::Serialize;
 
 use super::file::{file_of, read};
@@ -126,8 +128,10 @@ fn table(status: &StatusReport, style: Style) -> String {
         let ready = ready_cell(service);
         let addresses = addresses_cell(service);
 
-        let cells = [service.name.as_str(), state_cell(service), node, &since, &ready, &addresses];
-        table.add_with_remarks(&cells, tone(service), remarks(status, service));
+        let verdict = Verdict::of(status, service);
+        let cells =
+            [service.name.as_str(), state_cell(service, verdict), node, &since, &ready, &addresses];
+        table.add_with_remarks(&cells, tone(verdict), remarks(status, service));
     }
 
     table.text().trim_start_matches('\n').to_owned()
@@ -135,11 +139,11 @@ fn table(status: &StatusReport, style: Style) -> String {
 
 /// Returns the name of the service's state. A removed service is shown as `removed` once it has
 /// stopped.
-fn state_cell(service: &ServiceReport) -> &'static str {
+fn state_cell(service: &ServiceReport, verdict: Verdict) -> &'static str {
     if service.removed && service.state == ServiceState::Stopped {
         "removed"
     } else {
-        service.state_word()
+        verdict.word(service)
     }
 }
 
@@ -218,15 +222,10 @@ fn affects_service(finding: &Finding, service: &ServiceReport) -> bool {
         && quorate_assessment::blocks_takeover(finding, Some(&service.name))
 }
 
-/// Returns the colour in which the state of `service` is printed.
-fn tone(service: &ServiceReport) -> Tone {
-    match service.state {
-        _ if service.keeps_failing.is_some() => Tone::Bad,
-        ServiceState::Running => Tone::Good,
-        ServiceState::Failed | ServiceState::Idle => Tone::Bad,
-        ServiceState::Starting
-        | ServiceState::Stopping
-        | ServiceState::Stopped
-        | ServiceState::Backup => Tone::Warn,
+fn tone(verdict: Verdict) -> Tone {
+    match verdict.level() {
+        SummaryLevel::Good => Tone::Good,
+        SummaryLevel::Notice | SummaryLevel::Warning => Tone::Warn,
+        SummaryLevel::Alarm => Tone::Bad,
     }
 }

@@ -104,23 +104,43 @@ fn going_back_undoes_a_rename_and_names_the_secret_that_returns() {
     assert_eq!(review.secrets.len(), 1);
 }
 
+/// M36
 #[test]
-fn a_whole_text_cannot_move_the_checks_of_a_page_to_the_main_page() {
+fn a_page_that_comes_or_goes_asks_only_about_the_checks_that_another_page_shows() {
     let check = "checks: [{name: erp, ping: a, group: Acme, public: true}]";
-    let with_page = format!("{check}\npages: [{{name: acme, group: Acme}}]");
+    let page = "pages: [{name: acme, group: Acme}]";
+    let with_page = format!("{check}\n{page}");
+    let changes = |old: &str, new: &str| review_of(old, new).accepted().unwrap().page_changes;
+    let gain = |page: &str, check: &str| {
+        format!("{page} begins to show {check}, including the uptime and the past incidents")
+    };
 
-    for new in [check, &check.replace("erp", "billing")] {
-        let refusal = review_of(&with_page, new).accepted().unwrap_err();
-        assert!(refusal.message.starts_with("the main public page would then show"), "{refusal}");
+    assert_eq!(changes(&with_page, check), [gain("the main public page", "erp")]);
+    let renamed = check.replace("erp", "billing");
+    assert_eq!(changes(&with_page, &renamed), [gain("the main public page", "billing")]);
+    let loss = "the main public page stops showing erp".to_owned();
+    let of_other_group = with_page.replace("acme, group: Acme", "acme, group: Bolt");
+    assert_eq!(changes(&of_other_group, &with_page), [gain("the public page `acme`", "erp"), loss]);
+
+    let private = check.replace(", public: true", "");
+    let own_page = format!("{private}\n{page}");
+    let second_page = own_page.replace("pages: [", "pages: [{name: bolt, group: Acme}, ");
+    assert_eq!(changes(&own_page, &second_page), [gain("the public page `bolt`", "erp")]);
+
+    for (old, new) in [
+        ("", check),
+        (check, "checks: [{name: other, ping: b}]"),
+        (check, &with_page),
+        (&private, &own_page),
+        (&own_page, &private),
+        (&own_page, &own_page.replace("Acme", "Acme Ltd")),
+        (&own_page, &own_page.replace("acme", "acme-2")),
+        (check, &renamed),
+    ] {
+        assert_eq!(changes(old, new), [""; 0], "{old} to {new}");
     }
-
-    // Publishing on purpose is accepted, and is told.
-    let published = review_of("", check).accepted().unwrap();
-    assert_eq!(published.publications, ["the main public page begins to show erp"]);
-    let moved = review_of(check, &with_page).accepted().unwrap();
-    assert_eq!(moved.publications, ["the public page `acme` begins to show erp"]);
-    let renamed = review_of(check, &check.replace("erp", "billing")).publications;
-    assert_eq!(renamed, ["the URLs of the badges of billing change with the name"]);
+    let badges = review_of(check, &renamed).references;
+    assert_eq!(badges, ["the URLs of the badges of billing change with the name"]);
 }
 
 /// Returns the check `erp` with `keys`, beside the pages of the groups Acme and Bolt.
@@ -129,22 +149,24 @@ fn beside_pages(keys: &str) -> String {
     format!("checks: [{{name: erp, ping: a, {keys}}}]\n{pages}")
 }
 
+/// M36
 #[test]
-fn a_check_reaches_a_further_page_only_if_the_edit_says_so() {
-    for (old, new, is_accepted) in [
-        ("group: Acme, public: true", "group: Acne, public: true", false),
-        ("group: Acme, public: true", "public: true", false),
-        ("group: Acme, public: true", "group: Other", true),
-        ("group: Acme", "group: Other, public: true", true),
-        ("group: Acme, public: false", "group: Other, public: true", true),
-        ("group: Acme, public: false", "group: Acme", false),
-        ("group: Other, public: false", "group: Acme", false),
-        ("group: Acme, public: false", "group: Acme, public: true", true),
-        ("group: Other, public: false", "group: Other", true),
-        ("group: Other", "group: Acme", true),
+fn a_page_gains_or_loses_a_check_without_a_question_only_through_its_key_public() {
+    for (old, new, sentences) in [
+        ("group: Acme, public: true", "group: Acne, public: true", 2),
+        ("group: Acme", "group: Bolt", 2),
+        ("group: Acme", "group: Acne", 1),
+        ("group: Other", "group: Acme", 1),
+        ("group: Acme", "group: Other, public: true", 2),
+        ("group: Acme, public: false", "group: Acme", 1),
+        ("group: Other, public: true", "group: Other", 1),
+        ("group: Acme, public: false", "group: Acme, public: true", 0),
+        ("group: Acme", "group: Other, public: false", 0),
+        ("group: Other", "group: Shop, public: true", 0),
+        ("group: Other, public: false", "group: Other", 0),
     ] {
-        let refusals = review_of(&beside_pages(old), &beside_pages(new)).refusals;
-        assert_eq!(refusals.is_empty(), is_accepted, "{old} to {new}: {refusals:?}");
+        let changes = review_of(&beside_pages(old), &beside_pages(new)).page_changes;
+        assert_eq!(changes.len(), sentences, "{old} to {new}: {changes:?}");
     }
 }
 
@@ -153,39 +175,12 @@ fn a_hidden_check_is_published_by_removing_its_key_but_not_by_replacing_its_entr
     let old = stored(&committed(&beside_pages("group: Acme, public: false")));
     let word = |key: &str, value: &str| (key.to_owned(), YamlValue::Word(value.into()));
     let entry = vec![word("name", "erp"), word("ping", "b"), word("group", "Acme")];
+    let questions = |edit| {
+        review(&old, &EditedDocument::of_keys(&old, &[edit]).unwrap(), NOW_MS).page_changes.len()
+    };
 
-    let replaced = YamlEdit::PutEntry("checks", YamlValue::Table(entry));
-    let edited = EditedDocument::of_keys(&old, &[replaced]).unwrap();
-    assert_eq!(review(&old, &edited, NOW_MS).refusals.len(), 1);
-
-    let removed = YamlEdit::at(&["checks", "erp", "public"], None);
-    let edited = EditedDocument::of_keys(&old, &[removed]).unwrap();
-    let proposed = EditedDocument::of_proposal(&old, edited.document.text()).unwrap();
-    assert!([edited, proposed].iter().all(|it| review(&old, it, NOW_MS).refusals.is_empty()));
-}
-
-#[test]
-fn a_new_public_check_is_refused_if_its_group_resembles_one_with_a_page() {
-    let old = stored(&committed(&beside_pages("group: Acme")));
-    for (group, refusals) in [("Acne", 1), ("Shop", 0), ("Acme", 0)] {
-        let check = json!({"name": "db", "ping": "b", "group": group, "public": true});
-        let added =
-            changes::apply(&form_changes(json!([{"path": ["checks"], "add": check}])), &old);
-        assert_eq!(review(&old, &added.unwrap(), NOW_MS).refusals.len(), refusals, "{group}");
-    }
-}
-
-#[test]
-fn a_move_to_another_page_names_the_history_that_goes_along() {
-    let old = beside_pages("group: Acme");
-    let moved = review_of(&old, &beside_pages("group: Bolt")).accepted().unwrap();
-    let told = "the public page `bolt` gets the uptime and the past incidents of erp from the \
-                public page `acme`";
-    assert_eq!(moved.moved_histories, [told]);
-
-    for new in [old.replace("Acme", "Acme Ltd"), old.replace("acme", "acme-2")] {
-        assert!(review_of(&old, &new).accepted().unwrap().moved_histories.is_empty());
-    }
+    assert_eq!(questions(YamlEdit::PutEntry("checks", YamlValue::Table(entry))), 1);
+    assert_eq!(questions(YamlEdit::at(&["checks", "erp", "public"], None)), 0);
 }
 
 #[test]

@@ -103,20 +103,22 @@ await play({
     await look(visitor, 'public');
   },
 
-  async 'a mistyped group is refused, and a move to another customer asks first and leaves the notes behind'() {
+  async 'a mistyped group and a move to another customer ask first, and the notes stay behind'() {
     await run('check', 'set', 'erp', 'public=true');
     await begin('erp', 'Edit');
     await anna.enter({ Group: 'Acne' });
     await anna.press('Save');
-    await sees(dialog.getByRole('alert'), /main public page/);
+    const question = page.getByRole('dialog', { name: 'Change what a public page shows?' });
+    await sees(question, /main public page begins to show erp/, /acme.? stops showing erp/);
     await look(page, 'mistyped');
+    await question.getByRole('button', { name: 'Cancel' }).click();
+    await sees(dialog.getByRole('alert'), /nothing was changed/i);
 
     await anna.enter({ Group: 'Bolt' });
     await anna.press('Save');
-    const question = page.getByRole('dialog', { name: 'Show the history on another page?' });
-    await sees(question, /uptime and the past incidents of erp/);
+    await sees(question, /bolt.? begins to show erp, including the uptime and the past incidents/);
     await look(page, 'move');
-    await question.getByRole('button', { name: 'Move and save' }).click();
+    await question.getByRole('button', { name: 'Change and save' }).click();
     await sees(page.locator('#toast'), 'Saved erp.');
     await visit('bolt', 'The status of erp is unknown', 0);
   },

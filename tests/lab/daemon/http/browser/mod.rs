@@ -159,6 +159,16 @@ fn the_pages_open_on_the_program_and_show_failed_tries_and_one_story_for_a_crash
 }
 
 #[test]
+fn no_page_says_that_a_program_runs_while_it_or_its_master_is_dead() {
+    await_room(weights::BROWSER);
+    let folder = tempfile::tempdir().unwrap();
+    let pid_file = folder.path().join("pid");
+    let pid_file = pid_file.to_str().unwrap();
+    let script = format!("echo $$ > {pid_file}; exec sleep 600");
+    play_signed_in("verdicts.mjs", &running(&["/bin/sh", "-c", &script]), pid_file);
+}
+
+#[test]
 fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
     await_room(weights::BROWSER);
     let cluster = running(&["/bin/sleep", "600"]);

@@ -63,15 +63,14 @@ await play({
     await anna.press('Close');
   },
 
-  async 'going back is refused if it would move a check of a customer to the main page'() {
+  async 'going back says that it would move a check of a customer to the main page'() {
     await run('check', 'add', 'erp', 'beat=1h', 'group=Acme', 'public=true');
     const before = await revision();
     await run('page', 'add', 'acme', 'group=Acme');
     await beginGoingBack(before);
-    await sees(dialog, 'The main public page would then show erp');
-    assert.equal(await dialog.locator('.primary').count(), 0);
+    await sees(dialog, 'The main public page begins to show erp');
     await look(page);
-    await anna.press('Close');
+    await anna.finish('Go back', `Went back to revision ${before}.`);
   },
 
   async 'no field has a mask, and a secret is kept, replaced or removed as a whole'() {
