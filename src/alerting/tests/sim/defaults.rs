@@ -137,6 +137,13 @@ impl Run {
         self.world.machines.iter_mut().for_each(|it| it.sender.route = route);
     }
 
+    /// Gives a command, and keeps the master until it is committed. An operator hears of its success
+    /// only then.
+    fn command(&mut self, command: MonitorCommand) {
+        self.steady_until = self.world.second + 5;
+        self.world.command(command);
+    }
+
     /// Returns a node that is not master.
     fn follower(&mut self) -> usize {
         (self.world.master.as_ref().unwrap().node + 1 + self.below(2) as usize) % 3
@@ -192,7 +199,7 @@ impl Run {
             for_ms,
             by: "root".into(),
         };
-        self.world.command(silence(3_600_000));
+        self.command(silence(3_600_000));
         self.run_for(5);
         self.hide(&PROGRAMS, &[node]);
         self.run_for(700 + SETTLING);
@@ -209,11 +216,11 @@ impl Run {
         self.run_for(SETTLING);
         assert_eq!(self.kinds(other), NOTHING);
 
-        self.world.command(silence(0));
+        self.command(silence(0));
         self.run_for(SETTLING);
         assert_eq!(self.kinds(other), DOWN, "the failure has outlasted the silence");
 
-        self.world.command(silence(3_600_000));
+        self.command(silence(3_600_000));
         self.run_for(SETTLING);
         assert_eq!(self.kinds(other), DOWN, "a silence is no recovery");
         assert_eq!(self.kinds(shared), DOWN_AND_UP);
