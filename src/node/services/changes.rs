@@ -31,12 +31,13 @@ pub(super) fn events(old: &ServiceRecord, new: &ServiceRecord, me: &str) -> Vec<
 }
 
 /// Returns why a service has failed between two reports of a master. After a quick restart, only
-/// `last_failure` shows that.
+/// `restart_cause` shows that.
 fn new_failure<'a>(old: &LocalService, new: &'a LocalService) -> Option<&'a str> {
     match (old.state, new.state) {
         (ServiceState::Failed, _) => None,
         (_, ServiceState::Failed) => new.failure.as_deref(),
-        _ => new.last_failure.as_deref().filter(|_| new.last_failure != old.last_failure),
+        (ServiceState::Running, _) if old.since_ms != new.since_ms => new.restart_cause.as_deref(),
+        _ => None,
     }
 }
 

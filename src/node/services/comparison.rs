@@ -314,6 +314,7 @@ fn bounded(mut node: NodeServices) -> NodeServices {
         let texts = [
             &mut service.digest,
             &mut service.failure,
+            &mut service.restart_cause,
             &mut service.last_failure,
             &mut service.failed_step,
             &mut service.obstacle,

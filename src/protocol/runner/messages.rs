@@ -234,6 +234,9 @@ pub struct LocalService {
     /// Why the service does not work in the node's current role, or why its last `stop` failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// The failure after which this master has restarted the service, for as long as that run lasts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_cause: Option<String>,
     /// Why this service makes the node unfit to be master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,

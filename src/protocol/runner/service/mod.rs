@@ -171,6 +171,8 @@ pub(super) struct ServiceRun {
     /// When `state` last changed, in milliseconds since the Unix epoch. The next report replaces
     /// zero with the current time.
     since_ms: u64,
+    /// Why `state` is `Failed`, or was so just before the present run.
+    restart_cause: Option<String>,
 }
 
 impl ServiceRun {

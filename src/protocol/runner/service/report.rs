@@ -30,6 +30,15 @@ impl ServiceRun {
         } else {
             self.progress()
         };
+        match (self.state, state) {
+            (_, ServiceState::Failed) => self.restart_cause.clone_from(&failure),
+            (
+                ServiceState::Failed | ServiceState::Starting,
+                ServiceState::Starting | ServiceState::Running,
+            )
+            | (ServiceState::Running, ServiceState::Running) => {}
+            _ => self.restart_cause = None,
+        }
         if state != self.state || self.since_ms == 0 {
             self.state = state;
             self.since_ms = wall_ms;
@@ -53,6 +62,7 @@ impl ServiceRun {
             state,
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
+            restart_cause: self.restart_cause.clone().filter(|_| state != ServiceState::Failed),
             last_failure,
             failed_step: self.failed_run.as_ref().and_then(|run| run.step.clone()),
             is_failure_shared: self.is_failure_shared(),

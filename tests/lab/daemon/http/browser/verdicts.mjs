@@ -7,7 +7,7 @@ import { DESKTOP, crash, eventually, nodes, parameters, play, quorate, sees } fr
 import { Operator, enableWeb, startSite } from './operator.mjs';
 
 const [, pidFile] = parameters;
-const [first, second] = nodes, { urls, link } = await enableWeb(), site = await startSite();
+const [first, second, follower] = nodes, { urls, link } = await enableWeb(), site = await startSite();
 const anna = await Operator.at(link.replace(urls.a, urls.c), DESKTOP), { page } = anna;
 const headline = page.locator('#summary');
 
@@ -19,6 +19,14 @@ await play({
     await sees(page, 'running on a');
     await killProgram('SIGSEGV');
     await sees(page, /service main has failed on a: .*signal 11/, 'running on a');
+  },
+
+  async 'a restart on request after that crash is no further failure'() {
+    await quorate(first, 'service', 'restart', 'main');
+    await eventually(async () => {
+      const events = await quorate(follower, 'events');
+      assert.deepEqual([/was restarted on a/g, /has failed on a/g].map(it => events.match(it)?.length), [2, 1], events);
+    });
   },
 
   async 'the headline is not green while the program is dead in maintenance'() {
