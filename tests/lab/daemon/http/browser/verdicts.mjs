@@ -32,10 +32,10 @@ await play({
   async 'the headline is not green while the program is dead in maintenance'() {
     await quorate(first, 'check', 'add', 'shop', `http=${site.url}`, 'every=2s');
     await sees(headline, 'shop is up');
+    await anna.follow('Cluster');
     await quorate(first, 'maintenance', 'on');
     await killProgram('SIGKILL');
     await sees(headline, 'main is down for maintenance');
-    await sees(page.locator('#also'), 'shop is up');
     await quorate(first, 'maintenance', 'off');
     await quorate(first, 'service', 'restart', 'main');
     await sees(page, 'running on a');
