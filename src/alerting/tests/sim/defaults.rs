@@ -330,12 +330,15 @@ impl Run {
             self.run_for(SETTLING);
         }
 
-        if variant == 1 && self.below(2) == 0 {
+        let is_refuted_late = variant == 1 && self.below(4) > 0;
+        if is_refuted_late {
             // The third site does not refute a failure of the line at once.
             self.world.edit(|config| {
-                config.checks.get_mut(&check_name(SITES[2])).unwrap().every *= 4;
+                config.checks.get_mut(&check_name(SITES[2])).unwrap().every *= 12;
             });
-            self.run_for(SETTLING);
+            // The failure may begin at any time between two probes of that site.
+            let phase = self.below(120);
+            self.run_for(SETTLING + phase);
         }
 
         self.set_down(failing, true);
@@ -344,7 +347,7 @@ impl Run {
         self.set_route(if variant == 0 { Route::Works } else { Route::Missing });
         self.run_for(SETTLING);
         assert!(variant > 0 || failing.iter().all(|it| self.kinds(*it) == DOWN));
-        self.run_for(300);
+        self.run_for(if is_refuted_late { 420 } else { 300 });
 
         self.world.targets.iter_mut().for_each(|it| it.is_down = false);
         self.set_route(Route::Works);
