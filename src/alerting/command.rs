@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::checks::beats::Beats;
 use crate::cluster::roster::Roster;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
-use crate::notes::{self, NoRoom};
+use crate::notes::{self, NOTE_BYTES_MAX, NoRoom};
 use crate::record::{Incident, Record, Silence};
 use crate::sending::{outcome, quorum};
 use crate::time::Now;
@@ -81,6 +81,8 @@ pub enum CommandRefusal {
     NoIncident(Name),
     /// The notes about open outages take all the room.
     NoRoomForNote,
+    /// The note has this many bytes.
+    NoteTooLong(usize),
 }
 
 impl fmt::Display for CommandRefusal {
@@ -90,6 +92,12 @@ impl fmt::Display for CommandRefusal {
                 return f.write_str(
                     "the notes about open outages take all the room: remove some with `quorate \
                      note --remove N`",
+                );
+            }
+            Self::NoteTooLong(bytes) => {
+                return write!(
+                    f,
+                    "the note has {bytes} bytes, and only {NOTE_BYTES_MAX} are allowed: shorten it"
                 );
             }
             Self::NoSuchCheck(name) => (name, "is not a check: `quorate check list` lists them"),
@@ -123,6 +131,9 @@ impl MonitorCommand {
                         Err(CommandRefusal::NotABeat(check.clone()))
                     }
                 }
+            }
+            Self::AddNote { text, .. } if text.len() > NOTE_BYTES_MAX => {
+                Err(CommandRefusal::NoteTooLong(text.len()))
             }
             Self::Acknowledge { name, .. } if config.contacts.contains_key(name) => Ok(()),
             // A known check or voter is accepted here. Any other name is rejected by the next arm.

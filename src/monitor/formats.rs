@@ -61,7 +61,8 @@ pub struct CheckReport {
     /// How long the queried node's probes have been failing. Present with `unconfirmed_failure`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_ms: Option<u64>,
-    /// How many of the check's last ten failed tries began within the last hour.
+    /// How many of the check's last ten failed tries began within the last hour, and in its present
+    /// state.
     #[serde(default)]
     pub recent_failed_tries: usize,
     /// The uptime over the last 24 hours, in parts per million of the monitored time. Null if the

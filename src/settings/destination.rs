@@ -85,8 +85,29 @@ pub fn refuse_moved_masks(
     known: &YamlText,
     file: &str,
 ) -> Result<(), ConfigError> {
+    let Some(MovedMask { key, path, host }) = moved_mask(text, known, file)? else { return Ok(()) };
+    Err(text.problem_at(&path, file, &not_meant_for(&key, &host)).hint(
+        "remove its mask, or write the secret itself; a `set` command that changes the host also \
+         accepts the mask",
+    ))
+}
+
+/// The mask of a stored secret that would be sent to the new `host`.
+pub(super) struct MovedMask {
+    /// The dotted key of the value that contains the mask.
+    key: String,
+    pub(super) path: Vec<Step>,
+    pub(super) host: String,
+}
+
+/// Returns the first mask that [`refuse_moved_masks`] refuses.
+pub(super) fn moved_mask(
+    text: &YamlText,
+    known: &YamlText,
+    file: &str,
+) -> Result<Option<MovedMask>, ConfigError> {
     if !text.has_masks() {
-        return Ok(());
+        return Ok(None);
     }
     let unusual = || ConfigError::new(file, "the secrets of cluster.yaml cannot be located");
     let known = known.masked().ok_or_else(unusual)?;
@@ -117,16 +138,14 @@ pub fn refuse_moved_masks(
                 (None, None) => continue,
             };
 
-            if let Err(why) = secret.refuse_other_hosts(allowed_hosts) {
-                return Err(text.problem_at(&secret.place.path, file, &why).hint(
-                    "remove its mask, or write the secret itself; a `set` command that changes \
-                     the host also accepts the mask",
-                ));
+            if let Some(host) = secret.other_host(allowed_hosts) {
+                let Place { key, path } = secret.place.clone();
+                return Ok(Some(MovedMask { key, path, host: host.clone() }));
             }
         }
     }
 
-    Ok(())
+    Ok(None)
 }
 
 /// Fails if `merged` would send a secret to a new host. `merged` is the result of merging the two
@@ -199,13 +218,21 @@ impl SentSecret {
         masks::masks_in(if let YamlNode::Text(text) = &self.value { text } else { "" })
     }
 
-    /// Fails if this secret is sent to a host that is not in `allowed_hosts`.
-    fn refuse_other_hosts(&self, allowed_hosts: &[String]) -> Result<(), String> {
-        let Some(host) = self.hosts.iter().find(|it| !allowed_hosts.contains(it)) else {
-            return Ok(());
-        };
-        Err(format!("`{}` has a secret that was not meant for {host}", self.place.key))
+    /// Returns a host to which this secret is sent, although it is not in `allowed_hosts`.
+    fn other_host(&self, allowed_hosts: &[String]) -> Option<&String> {
+        self.hosts.iter().find(|it| !allowed_hosts.contains(it))
     }
+
+    fn refuse_other_hosts(&self, allowed_hosts: &[String]) -> Result<(), String> {
+        match self.other_host(allowed_hosts) {
+            Some(host) => Err(not_meant_for(&self.place.key, host)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn not_meant_for(key: &str, host: &str) -> String {
+    format!("`{key}` has a secret that was not meant for {host}")
 }
 
 /// The position of a value in a YAML file, as a dotted key and as a path.

@@ -287,7 +287,7 @@ fn is_retyped(stored: &YamlNode, typed: &YamlNode) -> bool {
 
 /// Returns whether `node` is in the long form, a mapping with explicit keys. A short form is a
 /// single value, and `{file: PATH}` counts as a single value too.
-fn is_long(node: &YamlNode) -> bool {
+pub(super) fn is_long(node: &YamlNode) -> bool {
     matches!(node, YamlNode::Table(keys) if index(keys, "file").is_none())
 }
 

@@ -28,6 +28,7 @@ pub mod conflicts;
 mod references;
 pub(crate) mod places;
 mod rewrite;
+mod short_forms;
 mod value;
 
 use std::collections::BTreeMap;

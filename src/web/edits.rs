@@ -96,7 +96,9 @@ impl WebRouter {
             // If the answer to an earlier request was lost, there is nothing left to look at.
             let is_done = edited.document.source == ClusterDocument::of(newest).source;
             if newest.revision != call.body.base && !is_done {
-                return Err(ApiError::new(409, "cluster.yaml has changed meanwhile: look again"));
+                let details = Box::new(json!({"revision": newest.revision}));
+                let error = ApiError::new(409, "cluster.yaml has changed meanwhile");
+                return Err(ApiError { details, ..error });
             }
             Ok(edited)
         })?;

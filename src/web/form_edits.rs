@@ -47,7 +47,8 @@ impl WebRouter {
 
         let base = self.document_of(call.body.base, newest)?;
         let others = ConcurrentEdits::between(&base, now);
-        if apply(call, user, changes, &base).is_ok_and(|it| others.have_made(&it.document)) {
+        let wanted = apply(call, user, changes, &base);
+        if wanted.is_ok_and(|it| others.have_made(changes, &it.document)) {
             return apply(call, user, &[], now);
         }
 
@@ -108,6 +109,7 @@ fn refusal(conflicts: &[Conflict], revision: u64) -> ApiError {
             ConflictKind::Value => {}
             ConflictKind::RenamedEntry(name) => conflict["new_name"] = json!(name),
             ConflictKind::RemovedEntry => conflict["is_removed"] = json!(true),
+            ConflictKind::OtherKind => conflict["has_other_kind"] = json!(true),
         }
         conflict
     };
@@ -116,7 +118,9 @@ fn refusal(conflicts: &[Conflict], revision: u64) -> ApiError {
     let first = &conflicts[0];
     let reason = match first.kind {
         ConflictKind::Value => "another edit has changed this meanwhile",
-        ConflictKind::RenamedEntry(_) | ConflictKind::RemovedEntry => &first.message,
+        ConflictKind::RenamedEntry(_) | ConflictKind::RemovedEntry | ConflictKind::OtherKind => {
+            &first.message
+        }
     };
     ApiError {
         path: first.path.clone(),

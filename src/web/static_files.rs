@@ -26,7 +26,7 @@ static OF_STATUS_PAGE: &[(&str, &str)] = assets![
     "prompts.js" "secrets.js" "group_pages.js"
     "page.css" "page.js" "store.js" "headline.js" "checks.js" "check.js" "incidents.js"
     "cluster.js" "links.js" "account.js" "forms.css" "session.js" "sign_in.js" "dialog.js"
-    "inputs.js" "fields.js" "editor.js" "controls.js" "settings.js"
+    "inputs.js" "fields.js" "draft.js" "editor.js" "controls.js" "settings.js"
     "choices.js" "beat.js" "windows.js" "selection.js" "revisions.js" "handover.js"
 ];
 

@@ -31,11 +31,6 @@ use crate::settings::FullSections;
 pub const EXTENSION: ExtensionSpec =
     ExtensionSpec { start: |context| Monitor::start(context), inspect };
 
-/// The maximum number of checks that a user with only the `operate` permission can pause or resume
-/// in one edit. To verify such an edit, the daemon parses cluster.yaml twice for each of these
-/// checks. The limit bounds that cost.
-const PAUSES_MAX: usize = 16;
-
 impl Extension for Monitor {
     fn listen(self: Arc<Self>, control: &Arc<Control>) -> io::Result<()> {
         self.control.get_or_init(|| Arc::downgrade(control));
@@ -190,5 +185,5 @@ fn pause_removals(old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit>
         new.config.checks.get(*name).is_some_and(|it| it.is_paused != check.is_paused)
     });
     let removal = |name: &str| YamlEdit::at(&["checks", name, "paused"], None);
-    changed.take(PAUSES_MAX).map(|(name, _)| removal(name)).collect()
+    changed.map(|(name, _)| removal(name)).collect()
 }

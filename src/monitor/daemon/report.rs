@@ -564,7 +564,10 @@ fn add_failed_tries(
     let recent = lock(&monitor.recent_probes);
 
     let tries = recent.list(ProbeList::FailedTries, name, &voters);
-    let is_recent = |probe: &RecentProbe| view.now.local.since(probe.began) < TRIES_COUNTED_FOR;
+    // The tries in an earlier state may have led to an outage, and were not harmless then.
+    let counted_for = row.since_ms.map_or(Duration::MAX, Duration::from_millis);
+    let counted_for = counted_for.min(TRIES_COUNTED_FOR);
+    let is_recent = |probe: &RecentProbe| view.now.local.since(probe.began) < counted_for;
     row.recent_failed_tries = tries.iter().filter(|(_, probe)| is_recent(probe)).count();
 
     if voters.contains(&&monitor.node)

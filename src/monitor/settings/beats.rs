@@ -119,8 +119,8 @@ fn schedule(
         let message =
             format!("`beat` is `{}`, which is not a schedule: {why}", text.escape_debug());
         field.problem(message).hint(
-            "write minute, hour, day, month and weekday as in a crontab, and then a time zone \
-             unless it is UTC: \"0 2 * * 1-5 Europe/Berlin\"",
+            "write minute, hour, day, month and weekday as in a crontab, and then the time zone \
+             of the job: \"0 2 * * 1-5 Europe/Berlin\"",
         )
     })
 }

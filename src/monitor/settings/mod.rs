@@ -329,7 +329,7 @@ fn free_name(field: &Field<'_>) -> Result<Name, ConfigError> {
         return Ok(text.into());
     }
     Err(field.invalid(
-        "a valid name",
-        "a name has 1 to 100 bytes, no control characters, and no space at either end",
+        "a short line of text",
+        "it must have 1 to 100 bytes, no control characters, and no space at either end",
     ))
 }

@@ -30,7 +30,10 @@ pub(super) fn apply_all(
 
 /// Applies `edits` in one pass, if each makes a single change to a different named entry, as those
 /// of a bulk action do. The order of such edits does not matter.
-fn apply_together(text: &YamlText, edits: &[YamlEdit]) -> Option<YamlText> {
+pub(super) fn apply_together(text: &YamlText, edits: &[YamlEdit]) -> Option<YamlText> {
+    let names_entry = |list: &str, name: &str| {
+        entries::position(text.tree(), list, &YamlNode::Text(name.to_owned())).is_some()
+    };
     let mut edited_entries = BTreeSet::new();
     let mut changes = Vec::new();
     for edit in edits {
@@ -39,8 +42,7 @@ fn apply_together(text: &YamlText, edits: &[YamlEdit]) -> Option<YamlText> {
 
         let is_rename = keys.first().is_some_and(|key| key == "name" || key == "id");
         let is_single = !is_rename && !matches!(value, Some(YamlValue::Table(_)));
-        if !is_single || !has_entry(text.tree(), list, name) || !edited_entries.insert((list, name))
-        {
+        if !is_single || !names_entry(list, name) || !edited_entries.insert((list, name)) {
             return None;
         }
         changes.extend(TextChange::of(text.tree(), edit).ok()?);
@@ -48,11 +50,6 @@ fn apply_together(text: &YamlText, edits: &[YamlEdit]) -> Option<YamlText> {
 
     let (edited, applied) = apply_independent(text, &changes).ok()?;
     (applied == changes.len()).then_some(edited)
-}
-
-fn has_entry(tree: &YamlNode, list: &str, name: &str) -> bool {
-    let Some(YamlNode::List(items)) = tree.get(list) else { return false };
-    !name.is_empty() && items.iter().any(|item| entries::name_of(item) == name)
 }
 
 /// Applies those of `changes` that do not interfere with each other. Returns the new text, and how

@@ -15,9 +15,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     FILE, UNUSUAL, YamlEdit, YamlEditError, YamlValue, apply_edit, batch, entries,
-    follow_references, path_of, places, references,
+    follow_references, path_of, places, references, short_forms,
 };
 use crate::cluster::{self, ClusterDocument};
+use crate::destination::MovedMask;
 use crate::edited::{EditScope, EditedDocument, Omissions};
 use crate::error::ConfigError;
 use crate::spans::{Spans, Step};
@@ -27,8 +28,12 @@ use crate::{YamlText, destination, masks, spelling};
 /// The maximum number of changes in one request: one for each check that a cluster can have.
 const CHANGES_MAX: usize = 1000;
 /// The maximum number of bytes that one request may process, 100 MiB. A change may take a pass over
-/// the whole file, so this allows 100 changes to a file of the maximum size, 1 MiB.
+/// the whole file, so this allows 100 changes to a file of the maximum size, 1 MiB. The changes of a
+/// bulk action take one pass together.
 const PROCESSED_BYTES_MAX: usize = 100 << 20;
+/// The only key of a mapping that holds a text which the user has typed as YAML, such as `[a, b]`.
+/// No key of cluster.yaml, and no name of a header or label, has a space.
+const TYPED_YAML: &str = "typed YAML";
 /// The top-level keys that keep their current values when an earlier revision of cluster.yaml is
 /// restored. Restoring must not change the cluster's members, who has access, or what an operator
 /// has stopped (`maintenance`, `stopped_services`).
@@ -97,7 +102,11 @@ pub fn apply(changes: &[PathChange], now: &ClusterDocument) -> Result<EditedDocu
     }
 
     // Make sure that no stored secret would be sent to another host.
-    destination::refuse_moved_masks(&text, known, FILE).map_err(|it| ChangeError::at(&text, it))?;
+    if let Some(MovedMask { path, host, .. }) = destination::moved_mask(&text, known, FILE)? {
+        let message = format!("the stored secret was not meant for {host}");
+        let problem = text.problem_at(&path, FILE, &message);
+        return Err(ChangeError::at(&text, problem.hint("enter it again, or remove it")));
+    }
 
     // Validate the result, and convert it to the canonical spelling.
     let document = cluster::normalized(&restored, FILE).map_err(|problem| {
@@ -114,17 +123,23 @@ pub fn apply(changes: &[PathChange], now: &ClusterDocument) -> Result<EditedDocu
 /// Performs the first step of [`apply`]. The result still has its secrets masked, and is not
 /// validated.
 pub fn merged(changes: &[PathChange], now: &ClusterDocument) -> Result<YamlText, ChangeError> {
-    let most = CHANGES_MAX.min(PROCESSED_BYTES_MAX / now.text().len());
-    if changes.len() > most {
-        return Err(ChangeError::new(&[], format!("make at most {most} changes at once")));
+    let too_many = |most| ChangeError::new(&[], format!("make at most {most} changes at once"));
+    if changes.len() > CHANGES_MAX {
+        return Err(too_many(CHANGES_MAX));
     }
 
+    let masked = now.source.masked().ok_or(UNUSUAL)?;
     let edits = changes.iter().map(PathChange::edit).collect::<Result<Vec<_>, _>>()?;
-    batch::apply_all(&now.source.masked().ok_or(UNUSUAL)?, &edits).map_err(|(index, error)| {
-        ChangeError {
-            is_conflict: true,
-            ..ChangeError::new(&changes[index].path, error.to_string())
-        }
+    let (indexes, edits): (Vec<_>, Vec<_>) =
+        short_forms::adapted(masked.tree(), edits).into_iter().unzip();
+
+    let passes_max = PROCESSED_BYTES_MAX / now.text().len();
+    if changes.len() > passes_max {
+        return batch::apply_together(&masked, &edits).ok_or_else(|| too_many(passes_max));
+    }
+    batch::apply_all(&masked, &edits).map_err(|(index, error)| ChangeError {
+        is_conflict: true,
+        ..ChangeError::new(&changes[indexes[index]].path, error.to_string())
     })
 }
 
@@ -245,6 +260,10 @@ impl PathChange {
     /// Converts this change to an edit. A change either sets a value (the field `set`), or appends
     /// an item to a top-level list (the field `add`). Any other use of `add` is an error.
     fn edit(&self) -> Result<YamlEdit, ChangeError> {
+        if let Some((list, name)) = self.removed_name() {
+            return Ok(YamlEdit::RemoveEntry(list, name.to_owned()));
+        }
+
         let path = step_names(&self.path);
         let top = path.first().and_then(|name| cluster::file().top.get(name)).map(|key| key.name);
         match (top, self.add.clone(), self.set.clone()) {
@@ -259,6 +278,17 @@ impl PathChange {
                 Err(ChangeError::new(&self.path, rule.to_owned()))
             }
         }
+    }
+
+    /// If this change removes a name from a top-level list of names, such as `notify`, returns that
+    /// list and the name.
+    pub(super) fn removed_name(&self) -> Option<(&'static str, &str)> {
+        let [PathStep::Name(list), PathStep::Name(name)] = self.path.as_slice() else {
+            return None;
+        };
+        let key = cluster::file().top.get(list)?;
+        let is_removal = self.set.is_none() && self.add.is_none();
+        (is_removal && key.mapping.is_none()).then_some((key.name, name))
     }
 }
 
@@ -292,9 +322,22 @@ impl From<ConfigError> for ChangeError {
 
 impl<'de> Deserialize<'de> for YamlValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = Self::of(&yaml::deserialize(deserializer)?).map(Self::without_needless_quotes);
+        let value = Self::of(&yaml::deserialize(deserializer)?);
+        let value = value.map(|it| with_typed_yaml(it).without_needless_quotes());
         value.ok_or_else(|| serde::de::Error::custom("null, fractions and negative numbers"))
     }
+}
+
+/// Parses each text within `value` that is marked by `TYPED_YAML`. One that is no YAML stays a text,
+/// as in a command.
+fn with_typed_yaml(value: YamlValue) -> YamlValue {
+    let YamlValue::Table(entries) = value else { return value };
+    if let [(key, YamlValue::Text(text))] = entries.as_slice()
+        && key == TYPED_YAML
+    {
+        return YamlValue::parse(text).unwrap_or_else(|| YamlValue::Text(text.clone()));
+    }
+    YamlValue::Table(entries.into_iter().map(|(key, it)| (key, with_typed_yaml(it))).collect())
 }
 
 impl Serialize for PathStep {

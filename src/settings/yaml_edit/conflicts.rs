@@ -5,13 +5,16 @@
 
 use super::changes::{PathChange, PathStep, step_names};
 use super::places::noun_of;
-use super::{YamlValue, resolve};
+use super::{YamlValue, resolve, short_forms};
 use crate::cluster::ClusterDocument;
 use crate::edited::Omissions;
 use crate::masks::SecretFinder;
 use crate::review::{self, Rename};
 use crate::yaml::YamlNode;
-use crate::{cluster, extension};
+use crate::{cluster, extension, spelling};
+
+/// The message about a conflict quotes a value of up to this length.
+const QUOTED_BYTES_MAX: usize = 200;
 
 /// A value or an entry that both the form and another edit change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +32,8 @@ pub enum ConflictKind {
     /// The entry has this name now.
     RenamedEntry(String),
     RemovedEntry,
+    /// The form changes a key that only the former kind of the entry has.
+    OtherKind,
 }
 
 /// The revision of cluster.yaml that a form shows, and the newest one.
@@ -43,22 +48,27 @@ impl<'a> ConcurrentEdits<'a> {
         Self { base, now, renames: extension::review(base, now, Omissions::Deliberate).renames }
     }
 
-    /// Returns whether the newest revision has all that the form changes. `wanted` is the result of
-    /// those changes in the revision of the form. This recognizes a request that is repeated because
-    /// its answer was lost.
-    pub fn have_made(&self, wanted: &ClusterDocument) -> bool {
+    /// Returns whether the newest revision has all `changes`. `wanted` is their result in the
+    /// revision of the form. This recognizes a request that is repeated because its answer was lost.
+    pub fn have_made(&self, changes: &[PathChange], wanted: &ClusterDocument) -> bool {
+        // A change may set a value that the revision of the form has already.
+        let own = ConcurrentEdits::between(self.base, wanted);
+        let is_made = |it: &PathChange| own.newest_value(&it.path) == self.newest_value(&it.path);
         review::is_contained(self.base, wanted, self.now)
+            && changes.iter().filter(|change| change.add.is_none()).all(is_made)
     }
 
-    /// Returns all conflicts with `changes`. Adding an item to a list never conflicts.
+    /// Returns all conflicts with `changes`. Adding an item to a list never conflicts, and neither
+    /// does removing a name from a list of names.
     pub fn conflicts(&self, changes: &[PathChange]) -> Vec<Conflict> {
         let mut conflicts = Vec::new();
-        for change in changes.iter().filter(|change| change.add.is_none()) {
+        for change in changes.iter().filter(|it| it.add.is_none() && it.removed_name().is_none()) {
             let path = up_to_first_index(&change.path);
             let of_entry = self.of_entry(path);
-            let is_removed =
-                of_entry.as_ref().is_some_and(|it| it.kind == ConflictKind::RemovedEntry);
-            let of_value = if is_removed { None } else { self.of_value(path) };
+            let of_value = match &of_entry {
+                Some(Conflict { kind: ConflictKind::RemovedEntry, .. }) => None,
+                Some(_) | None => self.of_kind(path).or_else(|| self.of_value(path)),
+            };
 
             for conflict in of_entry.into_iter().chain(of_value) {
                 if !conflicts.contains(&conflict) {
@@ -79,7 +89,7 @@ impl<'a> ConcurrentEdits<'a> {
             ConflictKind::RenamedEntry(_) => {
                 earlier.of_entry(&conflict.path).as_ref() == Some(conflict)
             }
-            ConflictKind::RemovedEntry => false,
+            ConflictKind::RemovedEntry | ConflictKind::OtherKind => false,
         }
     }
 
@@ -119,6 +129,30 @@ impl<'a> ConcurrentEdits<'a> {
         Some(Conflict { path: entry.to_vec(), kind, message })
     }
 
+    /// Returns the conflict if `path` leads to a key that depends on the kind of its entry, and that
+    /// kind was changed.
+    fn of_kind(&self, path: &[PathStep]) -> Option<Conflict> {
+        let [PathStep::Name(list), PathStep::Name(name), PathStep::Name(key), ..] = path else {
+            return None;
+        };
+        let mapping = cluster::file().top.get(list)?.mapping?;
+        let kind_of = |entry: Option<&YamlNode>| {
+            let YamlNode::Table(keys) = entry? else { return None };
+            spelling::kind(mapping, keys)
+        };
+
+        let entry = &path[..2];
+        let kind = kind_of(self.newest_value(entry))?;
+        let is_common = mapping.groups.iter().copied().flatten().any(|it| it.name == key);
+        if is_common || kind_of(value_at(self.base.source.tree(), entry))? == kind {
+            return None;
+        }
+
+        let noun = noun_of(list);
+        let message = format!("another operator has just changed the kind of the {noun} `{name}`");
+        Some(Conflict { path: entry.to_vec(), kind: ConflictKind::OtherKind, message })
+    }
+
     /// Returns the conflict if the value at `path` was changed.
     fn of_value(&self, path: &[PathStep]) -> Option<Conflict> {
         // A rename is told by `of_entry`.
@@ -131,20 +165,30 @@ impl<'a> ConcurrentEdits<'a> {
         }
 
         let now = self.now.source.tree();
-        let new_names = step_names(&self.newest_path(path));
+        let old_names = short_forms::stored_path(base, step_names(path));
+        let new_names = short_forms::stored_path(now, step_names(&self.newest_path(path)));
         let finder = SecretFinder { top: cluster::file().top, tree: now };
         let has_secret = resolve(now, &new_names).is_ok_and(|it| !finder.all_at(&it).is_empty());
 
-        let action = match theirs.map(YamlValue::of) {
-            None => "removed this".to_owned(),
-            Some(_) if review::changes_secret([(base, &step_names(path)), (now, &new_names)]) => {
-                "changed this secret".to_owned()
-            }
-            Some(Some(YamlValue::Text(text))) if !has_secret => format!("changed this to “{text}”"),
-            Some(Some(value)) if !has_secret => {
-                format!("changed this to “{}”", value.without_needless_quotes().to_yaml())
-            }
-            Some(_) => "changed this".to_owned(),
+        let text = theirs.and_then(YamlValue::of).map(|value| {
+            let YamlValue::Text(text) = value else {
+                return value.without_needless_quotes().to_yaml();
+            };
+            text
+        });
+
+        let action = if theirs.is_none() {
+            "removed this".to_owned()
+        } else if let [PathStep::Name(list), PathStep::Name(name)] = path
+            && matches!(theirs, Some(YamlNode::Table(_)))
+        {
+            format!("changed the {} `{name}`", noun_of(list))
+        } else if review::changes_secret([(base, &old_names), (now, &new_names)]) {
+            "changed this secret".to_owned()
+        } else if let Some(text) = text.filter(|it| !has_secret && it.len() <= QUOTED_BYTES_MAX) {
+            format!("changed this to “{text}”")
+        } else {
+            "changed this".to_owned()
         };
         let message = format!("another operator has just {action}");
         Some(Conflict { path: path.to_vec(), kind: ConflictKind::Value, message })
@@ -171,7 +215,7 @@ impl<'a> ConcurrentEdits<'a> {
 }
 
 fn value_at<'a>(tree: &'a YamlNode, path: &[PathStep]) -> Option<&'a YamlNode> {
-    super::value_at(tree, &step_names(path))
+    super::value_at(tree, &short_forms::stored_path(tree, step_names(path)))
 }
 
 /// Returns the part of `path` that must be checked for concurrent edits: everything up to and

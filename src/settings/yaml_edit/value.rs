@@ -46,24 +46,24 @@ impl YamlValue {
         Self::convert(tree, &[], &|_| None)
     }
 
-    /// Parses `text` as a YAML value. A fraction or a negative number becomes a string.
+    /// Parses `text` as a YAML value. A fraction, a negative number or `null` becomes a string.
     pub fn parse(text: &str) -> Option<Self> {
         let tree = yaml::read(text, "").ok()?;
         let spans = Spans::scan(text, &tree);
         Self::convert(&tree, &[], &|path| Some(text.get(spans.as_ref()?.value(path)?)?.to_owned()))
     }
 
-    /// Converts `tree`, which is at `path`. For a fraction or a negative number, `number_text` is
-    /// called with its path to get its source text.
+    /// Converts `tree`, which is at `path`. For null, a fraction or a negative number,
+    /// `source_text` is called with its path.
     fn convert(
         tree: &YamlNode,
         path: &[Step],
-        number_text: &dyn Fn(&[Step]) -> Option<String>,
+        source_text: &dyn Fn(&[Step]) -> Option<String>,
     ) -> Option<Self> {
-        let child = |step, tree| Self::convert(tree, &[path, &[step]].concat(), number_text);
+        let child = |step, tree| Self::convert(tree, &[path, &[step]].concat(), source_text);
         Some(match tree {
-            YamlNode::Nothing => return None,
-            YamlNode::Number => Self::Text(number_text(path)?),
+            YamlNode::Nothing => Self::Text(source_text(path).filter(|it| it == "null")?),
+            YamlNode::Number => Self::Text(source_text(path)?),
             YamlNode::Switch(on) => Self::Switch(*on),
             YamlNode::Whole(number) => Self::Whole(*number),
             YamlNode::Text(text) => Self::Text(text.clone()),

@@ -54,8 +54,8 @@ function command({ name, token }, tree) {
 }
 
 /** Makes the field for the token in the form of `draft`. A check that was no beat before begins with a new one. */
-export const tokenOf = (draft, wasBeat) => (key, value) => {
-  const field = valueField(key, value, labelOf(key)), preview = h('div');
+export const tokenOf = (draft, wasBeat) => (key, value, context) => {
+  const field = valueField(key, value, labelOf(key), context), preview = h('div');
   const update = () => {
     const name = draft.field?.read().name, token = field.read();
     show(preview, token === undefined ? h('p.warning', 'Without a token, this web interface accepts no beat for the check.')

@@ -92,7 +92,9 @@ function table(groups, found) {
 function matches(check) {
   if (chosenState && toneOf(check) !== chosenState) return false;
   const text = joined(subject(check), check.group, check.kind, check.target).toLowerCase();
-  return filter.toLowerCase().split(' ').every(word => STATES.includes(word) ? stateOf(check) === word : word === toneOf(check) || text.includes(word));
+  // The word of a state must be a whole word of the text, or "up" would find a backup that is down.
+  const hasWord = word => STATES.includes(word) ? text.split(/\P{L}+/u).includes(word) : text.includes(word);
+  return filter.toLowerCase().split(' ').every(word => word === stateOf(check) || word === toneOf(check) || hasWord(word));
 }
 
 function setFilter(event) {

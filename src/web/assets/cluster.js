@@ -4,6 +4,7 @@ import { account } from './account.js';
 import { inviteNode, nodeControls, serviceControls } from './controls.js';
 import { grouped, h } from './dom.js';
 import { count, instant, joined, latency, moment, span } from './format.js';
+import { linksTo, voterPages } from './handover.js';
 import { linksPanel, votes } from './links.js';
 import { adviceLine, button, facts, listPanel, panel, pill } from './parts.js';
 import { may } from './session.js';
@@ -132,6 +133,13 @@ function pageOf({ said, address }) {
   const [, listens, port] = parts(said?.http), [, peer] = parts(said?.address ?? address);
   const host = /^(0\.0\.0\.0|\[::\])$/.test(listens) ? peer : listens;
   return host && (!isLoopback(host) || isLoopback(peer)) && `http://${host}:${port}/`;
+}
+
+/** Links to the pages of the other nodes, for the time when this node does not answer. */
+export function otherPages() {
+  const { node, peers } = store.status;
+  const pages = isReadOnly ? peers.map(peer => [peer.id, pageOf(peer)]).filter(([, href]) => href) : voterPages().filter(([id]) => id !== node);
+  return pages.length > 0 && [' Other nodes: ', linksTo(pages), '.'];
 }
 
 function nodeState(node) {

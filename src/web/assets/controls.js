@@ -1,13 +1,14 @@
 // The buttons of the views. Each function returns those that the operator has the permission for.
 
 import { listOf, namesOf, textsOf } from './choices.js';
-import { action, confirmed, openDialog } from './dialog.js';
+import { action, confirmed, explain, openDialog, unlessCancelled } from './dialog.js';
 import { h, show } from './dom.js';
 import { askToRemoveChecks, cloneCheck, editCheck, pauseChecks, probeResult, resumeChecks } from './editor.js';
 import { DAY, HOUR, MINUTE, abridged, moment, span } from './format.js';
 import { isPublic } from './group_pages.js';
 import { acrossHandover, stopWarning } from './handover.js';
 import { labelled, select, utcTime } from './inputs.js';
+import { agreeTo } from './prompts.js';
 import { ask, currentDocument, edit, may, monitor, post } from './session.js';
 import { store } from './store.js';
 import { planMaintenance } from './windows.js';
@@ -16,6 +17,22 @@ const SILENCES_MS = [30 * MINUTE, HOUR, 4 * HOUR, 12 * HOUR, DAY, 7 * DAY];
 
 /** Changes the record of incidents. The node fills in who asks. */
 const record = (command, outcome) => monitor({ record: command }).then(() => outcome);
+
+/**
+ * Silences a `check`, a `group`, or everything if `check` is null. That replaces the silences which they have, so it asks
+ * before it shortens one. Ending a silence asks only about that of a group.
+ */
+async function setSilence({ check, group }, for_ms, outcome) {
+  const { silences } = await unlessCancelled(monitor({ incidents: 0 }));
+  const isReplaced = one => group ? one.group === group : one.check === check;
+  const isShortened = one => Date.parse(one.until) > Date.now() + for_ms && (for_ms > 0 || !group && one.group);
+  const effects = silences.filter(isReplaced).filter(isShortened).map(one => {
+    const what = group ? `the group ${group}` : `${check ?? 'all checks'}${one.group ? ` as part of the group ${one.group}` : ''}`;
+    return `the silence of ${what} until ${moment(one.until)}, by ${one.by}, ends ${for_ms ? `in ${span(for_ms)}` : 'now'}`;
+  });
+  if (effects.length) await agreeTo('shortened_silences', [...new Set(effects)]);
+  return record(group ? { 'silence-group': { group, for_ms, by: '' } } : { silence: { check, for_ms, by: '' } }, outcome);
+}
 
 /** An edit of cluster.yaml that may move the address of the page. */
 const override = (change, goal, isDone) => acrossHandover(edit(() => [change]).then(() => `${goal}.`), goal, isDone);
@@ -37,18 +54,18 @@ function publicEffect(tree, isCovered) {
 async function silence(name) {
   const { tree } = await currentDocument(), effect = h('div', { role: 'status' });
   const choices = [
-    ['All checks and nodes', 'silence', { check: null }],
-    ...allOf('group').map(group => [`The group ${group}`, 'silence-group', { group }]),
-    ...allOf('name').map(check => [check, 'silence', { check }]),
+    ['All checks and nodes', { check: null }],
+    ...allOf('group').map(group => [`The group ${group}`, { group }]),
+    ...allOf('name').map(check => [check, { check }]),
   ];
-  const what = labelled('What', select(choices.map(([label], index) => [index, label]), choices.findIndex(choice => name && choice[2].check === name)));
+  const what = labelled('What', select(choices.map(([label], index) => [index, label]), choices.findIndex(choice => name && choice[1].check === name)));
   const time = labelled('For', select(SILENCES_MS.map(ms => [ms, span(ms)]), HOUR), 'Probes continue, but no alerts are sent.');
   const Silence = () => {
-    const [label, command, fields] = choices[what.input.value], for_ms = Number(time.input.value);
-    return record({ [command]: { ...fields, for_ms, by: '' } }, `${label}: silenced for ${span(for_ms)}.`);
+    const [label, covered] = choices[what.input.value], forMs = Number(time.input.value);
+    return setSilence(covered, forMs, `${label}: silenced for ${span(forMs)}.`);
   };
   what.input.onchange = () => {
-    const [, , { group, check }] = choices[what.input.value];
+    const [, { group, check }] = choices[what.input.value];
     show(effect, publicEffect(tree, one => group ? textsOf(one.group).includes(group) : !check || `${one.name}` === check));
   };
   what.input.onchange();
@@ -56,7 +73,8 @@ async function silence(name) {
 }
 
 function postNote(check) {
-  const text = labelled('Text', h('textarea', { rows: 3 }), 'A note on a check appears on the public pages that show the check now. A general note appears only on the main one.');
+  const text = labelled('Text', h('textarea', { rows: 3 }),
+    'At most 1000 bytes. A note on a check appears on the public pages that show the check now. A general note appears only on the main one.');
   const about = labelled('About', select([['', 'No particular check'], ...allOf('name').map(name => [name, name])], check));
   const Post = async () => {
     if (!text.input.value.trim()) return text.fail('This is required.') && null;
@@ -67,14 +85,14 @@ function postNote(check) {
     const pages = notes.find(one => one.check === note.check && one.text === note.text)?.pages;
     return !pages ? 'The note is posted.' : pages.length ? `The note is posted on ${abridged(pages)}.` : 'The note is recorded, but no public page shows it.';
   };
-  openDialog('Post a note', [text.node, about.node], { Post });
+  openDialog('Post a note', [text.node, about.node], { Post }, error => error.status === 409 && text.fail(explain(error)));
 }
 
 export const acknowledge = (name, about) => may('operate')
   && action('Acknowledge', () => record({ acknowledge: { name, by: '' } }, `Acknowledged: no more reminders about ${name}.`), { about, isPrimary: true });
 
 /** Ends the silences of `check`; if that is null, the silence of all checks. */
-const unsilence = check => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'The silence of all checks has ended.');
+const unsilence = check => setSilence({ check }, 0, check ? 'The silence has ended.' : 'The silence of all checks has ended.');
 
 export const endSilence = ({ check }) => may('operate') && action('End', () => unsilence(check), { about: check ?? 'all checks' });
 
@@ -87,7 +105,7 @@ function endSilenceOf(name) {
 }
 
 export const endGroupSilence = group => may('operate')
-  && action('End', () => record({ 'silence-group': { group, for_ms: 0, by: '' } }, 'The silence has ended.'), { about: `the group ${group}` });
+  && action('End', () => setSilence({ group }, 0, 'The silence has ended.'), { about: `the group ${group}` });
 
 export const removeNote = ({ number }) => may('operate')
   && confirmed('Remove', `note ${number}`, 'It also disappears from the public page.', () => record({ 'remove-note': number }, 'The note is removed.'));
@@ -156,12 +174,10 @@ function invite() {
     const { token, until } = await post('/invite', { role: role.input.value });
     const box = labelled('Token', h('textarea', { readonly: true, rows: 5, onfocus: event => event.target.select() }, token),
       `It admits one node until ${moment(until)}, and is shown only now.`);
-    openDialog('Invite a node', [
-      h('p', 'Run this as root on the new machine, and paste the token.'),
-      h('pre', 'quorate join - --start'),
-      box.node,
-    ]);
-    box.input.focus();
+    return () => {
+      openDialog('Invite a node', [h('p', 'Run this as root on the new machine, and paste the token.'), h('pre', 'quorate join - --start'), box.node]);
+      box.input.focus();
+    };
   };
   openDialog('Invite a node', role.node, { 'Create a token': create });
 }

@@ -1,14 +1,27 @@
 // Forms that send a request, the dialog around them, and the message about an outcome.
 
-import { byId, h, show } from './dom.js';
-import { sentence } from './format.js';
+import { byId, h, show, topDialog } from './dom.js';
+import { sentence, withLocalTimes } from './format.js';
 import { button } from './parts.js';
 import { Refusal } from './requests.js';
 import { refresh, store } from './store.js';
 
 const TOAST_MS = 6000;
 
+const main = document.querySelector('main'), toastBox = byId('toast');
+
 let toastTimer;
+
+/** Ends the work of a dialog that the operator has closed before that work changed anything. */
+export const CANCELLED = new Refusal(409, { reason: 'the dialog was closed' });
+
+/** Waits for the `answer` to a request that changes nothing. If its dialog is closed by then, the requests that would follow are not sent. */
+export function unlessCancelled(answer) {
+  const dialog = topDialog();
+  return answer.finally(() => {
+    if (dialog && !dialog.open) throw CANCELLED;
+  });
+}
 
 /** Text in which backticks enclose keys, values and commands. */
 export const withCode = text => text.split('`').map((part, index) => index % 2 ? h('code', part) : part);
@@ -16,7 +29,8 @@ export const withCode = text => text.split('`').map((part, index) => index % 2 ?
 const isNode = word => store.status?.ranking.nodes.some(node => node.id === word);
 
 /** A clause of the node as a sentence. The name of a file or of a node keeps its case. */
-export const asSentence = part => (/^[\w-]+\./.test(part) || isNode(part.split(/[ :,]/)[0]) ? part : sentence(part)).replace(/\.?$/, '.');
+export const asSentence = part =>
+  withLocalTimes(/^[\w-]+\./.test(part) || isNode(part.split(/[ :,]/)[0]) ? part : sentence(part)).replace(/(?<![.?])$/, '.');
 
 /** A list of clauses of the node, or nothing if there are none. */
 export const sentences = clauses => clauses.length > 0 && h('ul.effects', clauses.map(clause => h('li', withCode(asSentence(clause)))));
@@ -28,18 +42,31 @@ export function explain(error) {
   return [error.message, error.body.hint].filter(Boolean).map(asSentence).join(' ');
 }
 
+/** A dialog covers all that is outside of it. */
+function raiseToast() {
+  const parent = topDialog() ?? main;
+  if (toastBox.parentNode !== parent) parent.append(toastBox);
+}
+
 /** Reports an outcome. A failure stays until it is dismissed. */
 export function toast(text, state = 'up') {
-  const hide = () => show(byId('toast'));
+  const hide = () => show(toastBox);
   clearTimeout(toastTimer);
-  show(byId('toast'), h('p', { 'data-state': state }, h('span', withCode(text)), state === 'down' && button('Dismiss', hide)));
+  raiseToast();
+  show(toastBox, h('p', { 'data-state': state }, h('span', withCode(text)), state === 'down' && button('Dismiss', hide)));
   if (state !== 'down') toastTimer = setTimeout(hide, TOAST_MS);
+}
+
+/** Deals with the outcome of a button: a text is shown, and a function is the next step. */
+async function report(outcome) {
+  if (typeof outcome === 'function') await report(await outcome());
+  else if (typeof outcome === 'string') toast(outcome);
 }
 
 /** The labels of the buttons whose work has not ended. */
 const busy = new Set();
 
-/** A button that runs `work`, and reports the text that it returns. `about` tells equal labels apart. */
+/** A button that runs `work`, and reports its outcome. `about` tells equal labels apart. */
 export function action(label, work, { about, isPrimary } = {}) {
   const name = about ? `${label}: ${about}` : label;
   const run = async ({ currentTarget }) => {
@@ -47,10 +74,9 @@ export function action(label, work, { about, isPrimary } = {}) {
     busy.add(name);
     currentTarget.setAttribute('aria-busy', 'true');
     try {
-      const outcome = await work();
-      if (outcome) toast(outcome);
+      await report(await work());
     } catch (error) {
-      toast(explain(error), 'down');
+      if (error !== CANCELLED) toast(explain(error), 'down');
     }
     busy.delete(name);
     refresh();
@@ -88,26 +114,41 @@ export function form(content, buttons, { place, more } = {}) {
     h('div.controls.buttons', Object.keys(buttons).map((label, index) => h(index ? 'button' : 'button.primary', label)), more));
 }
 
-const close = () => byId('dialog').close();
-
-// A closed dialog keeps no password or token. The event comes late, so another form may be open by then.
-byId('dialog').addEventListener('close', ({ target }) => target.open || target.replaceChildren());
-
-/** Shows `form` in the dialog. A button that returns a text has done the job, and closes it. */
+/**
+ * Shows `form` in a dialog above all others, and returns that dialog. Each of `buttons` gets the dialog.
+ * A button that returns an outcome has done the job, and closes it. If the operator has closed the dialog
+ * meanwhile, the outcome or the error is still reported.
+ */
 export function openDialog(title, content, buttons = {}, place) {
+  const dialog = h('dialog', { 'aria-label': title });
   const closing = work => async () => {
-    const outcome = await work();
-    if (!outcome) return;
-    close();
-    toast(outcome);
+    let hasTyped = false;
+    dialog.oninput = () => hasTyped = true;
+    try {
+      const outcome = await work(dialog);
+      if (!outcome) return;
+      dialog.close();
+      if (hasTyped && typeof outcome === 'string') toast(`${outcome} That does not include what you have entered since you pressed the button.`, 'down');
+      else await report(outcome);
+    } catch (error) {
+      if (dialog.open) throw error;
+      if (error !== CANCELLED) toast(`${title}: ${explain(error)}${error.status < 500 && !error.message.startsWith('nothing') ? ' Nothing is saved.' : ''}`, 'down');
+    }
     refresh();
   };
   const all = Object.fromEntries(Object.entries(buttons).map(([label, work]) => [label, closing(work)]));
-  const more = button(Object.keys(buttons).length ? 'Cancel' : 'Close', close);
-  byId('dialog').replaceChildren(h('h2', { id: 'dialog-title' }, title), form(content, all, { place, more }));
-  if (!byId('dialog').open) byId('dialog').showModal();
+  const more = button(Object.keys(buttons).length ? 'Cancel' : 'Close', () => dialog.close());
+  dialog.append(h('h2', title), form(content, all, { place, more }));
+  // A closed dialog keeps no password or token.
+  dialog.addEventListener('close', () => {
+    dialog.remove();
+    raiseToast();
+  });
+  main.append(dialog);
+  dialog.showModal();
   // The browser has scrolled to the control with the focus, which may lie below a long text.
-  byId('dialog').scrollTop = 0;
+  dialog.scrollTop = 0;
+  return dialog;
 }
 
 /** A button that asks before it runs `work`. */

@@ -4,6 +4,8 @@ const SVG = 'http://www.w3.org/2000/svg';
 
 export const byId = id => document.getElementById(id);
 
+export const topDialog = () => [...document.querySelectorAll('dialog[open]')].at(-1);
+
 export const closeDialogs = () => document.querySelectorAll('dialog[open]').forEach(dialog => dialog.close());
 
 /** Drops what a failed condition leaves behind, so that `count && element(…)` can be content. */

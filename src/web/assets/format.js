@@ -16,6 +16,10 @@ export const instant = formatter({ ...DATE, ...TIME, second: '2-digit' });
 export const moment = time =>
   (new Date(time).getFullYear() === new Date().getFullYear() ? thisYear : anyYear)(time);
 
+/** A text of the node, with its points in time in the zone of the browser. */
+export const withLocalTimes = text => text.replace(/\b(since|until|from|at) (\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z)/g,
+  (all, word, time) => Date.parse(time) ? `${word} ${moment(time)}` : all);
+
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
 /** The first `most` of `names`, and the number of the others. */

@@ -31,7 +31,7 @@ const groupsField = tree => (key, value) => {
 /** The form for the page `old`; without a name, for a new one. */
 async function editPage(old) {
   const [draft, pairs, title] = await openEntry('pages', old);
-  const Save = async () => withEffects(`Saved the page ${draft.name()}.`, await draft.send('/edit', draft.changes()));
+  const Save = async () => withEffects(`Saved the page ${draft.name()}.`, await draft.save(draft.changes()));
   const fields = draft.build(draft.declarations.pages, pairs, { makers: { group: groupsField(draft.tree) }, isCommon: () => true });
   openDialog(old ? title : 'Add a page for a group', fields, { Save }, draft.place);
 }
@@ -43,7 +43,7 @@ function pageEntry(tree, page) {
     h('div', h('p', h('a', { href: path }, page.title ?? name)), h('small', joined(path, textsOf(page.group).join(', '), count(shown.length, 'check')))),
     may('admin') && h('div.controls',
       action('Edit', () => editPage(name), { about }),
-      action('Remove', () => askToRemove('pages', [name], 'Its address, feeds and badges stop working. Its checks stay.'), { about })));
+      action('Remove', () => askToRemove('pages', [name], () => 'Its address, feeds and badges stop working. Its checks stay.'), { about })));
 }
 
 export function groupPagesPanel(tree) {

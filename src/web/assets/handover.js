@@ -13,12 +13,14 @@ const PATIENCE_MS = 15e3;
 /** A proxy answers in place of a node that it has lost. The node's own errors have `ok`. */
 const isLost = error => !(error instanceof Refusal) || error.status >= 500 && !('ok' in error.body);
 
-/** Links to the voters' own addresses. The node.yaml of a node may set another port, which only that node knows. */
-function nodeLinks() {
+/** Each voter with the page at its own address. The node.yaml of a node may set another port, which only that node knows. */
+export function voterPages() {
   const { nodes = [], web } = store.document?.tree ?? {};
   const port = web?.port ?? 9943, voters = nodes.filter(node => (node.role ?? 'voter') === 'voter');
-  return voters.map(({ id, address }, index) => [index > 0 && ', ', h('a', { href: `https://${address.replace(/:\d+$/, '')}:${port}/#/cluster` }, id)]);
+  return voters.map(({ id, address }) => [`${id}`, `https://${address.replace(/:\d+$/, '')}:${port}/#/cluster`]);
 }
+
+export const linksTo = pages => pages.map(([id, href], index) => [index > 0 && ', ', h('a', { href }, id)]);
 
 /** The warning that stopping `service` takes the page away. A script cannot tell which address a name has. */
 export function stopWarning({ name, addresses = [] }) {
@@ -26,14 +28,14 @@ export function stopWarning({ name, addresses = [] }) {
   const isHere = addresses.some(address => address.split(/[/% ]/)[0] === host);
   return (isHere || isName && addresses.length > 0) && h('p.alarm',
     isHere ? 'This page is at an address of the service, and stops answering too. ' : `If ${host} leads to ${addresses.join(' or ')}, this page stops answering too. `,
-    'To start the service again, run ', h('code', `quorate service start ${name}`), ' on a node, or sign in at ', nodeLinks(), '.');
+    'To start the service again, run ', h('code', `quorate service start ${name}`), ' on a node, or sign in at ', linksTo(voterPages()), '.');
 }
 
 function reportSilence(question) {
   openDialog('This address no longer answers', [
     h('p', `The page cannot confirm that ${question}. That is expected if its address belongs to a service that has stopped, `,
       'or that has moved to a node whose certificate this browser has not accepted yet.'),
-    h('p', 'Reload the page, or sign in at ', nodeLinks(), '.'),
+    h('p', 'Reload the page, or sign in at ', linksTo(voterPages()), '.'),
   ], { Reload: () => location.reload() });
 }
 
@@ -55,7 +57,7 @@ export async function acrossHandover(answer, goal, isDone) {
     if (status?.node === asked && !hasLostAnswer) deadline = Date.now() + PATIENCE_MS;
     else if (status && isDone(status)) return `${goal}.`;
     if (Date.now() < deadline) continue;
-    if (!status) return reportSilence(goal);
+    if (!status) return () => reportSilence(goal);
     throw new Refusal(504, {
       reason: `the answer was lost, and so far ${status.node} does not report that ${goal}`,
       hint: status.master ? `the master is ${status.master.id}` : 'there is no master at the moment',

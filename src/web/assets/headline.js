@@ -2,13 +2,21 @@
 
 import { isFailing } from './checks.js';
 import { grouped } from './dom.js';
+import { withLocalTimes } from './format.js';
 import { causes, stateOfLevel, store, subject } from './store.js';
+
+/** A longer name would push the state out of the headline on a phone. */
+const NAME_LENGTH_MAX = 24;
+
+export const isPhone = () => matchMedia('(max-width: 52rem)').matches;
+
+const shortened = name => isPhone() && [...name].length > NAME_LENGTH_MAX ? `${[...name].slice(0, NAME_LENGTH_MAX - 1).join('')}…` : name;
 
 const having = state => store.checks.checks.filter(check => check.state === state && (!check.planned || state === 'up'));
 
 /** Such as "shop and 2 more are down"; nothing without checks. */
 function named(checks, words) {
-  const names = checks.map(subject), { length } = names;
+  const names = checks.map(check => subject({ ...check, name: shortened(check.name) })), { length } = names;
   const who = length > 2 ? `${names[0]} and ${length - 1} more` : names.join(' and ');
   return length > 0 && `${who} ${length > 1 ? 'are' : 'is'} ${words}`;
 }
@@ -34,7 +42,7 @@ export function headline() {
   const tone = stateOfLevel(level);
   // The node's own headline says what the users of the services notice. The details follow it.
   const led = lines => [[tone, brief], ...lines.filter(([, words]) => words !== brief)];
-  if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, text], ...linesOf(all.slice(1))];
+  if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, withLocalTimes(text)], ...linesOf(all.slice(1))];
   const found = state => linesOf(all.filter(finding => finding.state === state && !ABOUT_TARGETS.includes(finding.code)));
   const withBrief = lines => (brief && found(tone).some(([, words]) => words === lines[0][1]) ? led(lines) : lines);
   const up = having('up'), planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));

@@ -2,7 +2,7 @@
 
 import { acknowledge, endGroupSilence, endSilence, incidentControls, removeNote } from './controls.js';
 import { grouped, h } from './dom.js';
-import { count, joined, moment, rough } from './format.js';
+import { count, joined, moment, rough, withLocalTimes } from './format.js';
 import { adviceLine, listPanel, noteStep, noteText, notesOf, pill, timeline } from './parts.js';
 import { checkPath, findings, store } from './store.js';
 import { windowsPanel } from './windows.js';
@@ -25,7 +25,9 @@ function topic({ check, subject }) {
 }
 
 export function incidentEntry(incident, controls) {
-  const { check, subject, reason, ended, seen_by } = incident, lasted = rough(incident.lasted_ms);
+  const { check, subject, ended, seen_by } = incident, lasted = rough(incident.lasted_ms);
+  // The reason of a check may quote its target.
+  const reason = check ? incident.reason : withLocalTimes(incident.reason);
   const { kind, name } = topic(incident), isFinding = kind === 'finding';
   const current = isFinding && !ended ? findings().find(finding => finding.id === name) : null;
   const [tone, noun] = incident.planned ? ['maintenance', 'planned work'] : incident.warning ? ['warning', 'warning']

@@ -2,17 +2,17 @@
 
 import { checkView } from './check.js';
 import { checksView } from './checks.js';
-import { clusterView } from './cluster.js';
+import { clusterView, otherPages } from './cluster.js';
 import { byId, closeDialogs, h, show } from './dom.js';
 import { instant, span } from './format.js';
-import { headline } from './headline.js';
+import { headline, isPhone } from './headline.js';
 import { incidentsView, openIncidents } from './incidents.js';
 import { announce, markStale } from './parts.js';
-import { Refusal, repeat } from './requests.js';
-import { reloadSession } from './session.js';
+import { Refusal, repeat, request } from './requests.js';
+import { lacksLogin, reloadSession } from './session.js';
 import { loadSettings, settingsView } from './settings.js';
 import { accountControls, setupView, signInView } from './sign_in.js';
-import { OUTDATED, firstView, isReadOnly, loadReports, navigate, route, store } from './store.js';
+import { OUTDATED, firstView, isReadOnly, loadReports, navigate, route, setSession, store } from './store.js';
 
 /** The views that there are now, each with its label. */
 function tabs() {
@@ -37,14 +37,15 @@ function drawEntrance() {
 
 function failureText({ failure, status, answeredAt }) {
   const what = failure === OUTDATED ? 'This page has not asked the node lately'
-    : failure instanceof Refusal ? `This node has no current status: ${failure.message}` : 'This node does not answer';
+    : failure.status === 403 ? `This node refuses access: ${failure.message}`
+      : failure instanceof Refusal ? `This node has no current status: ${failure.message}` : 'This node does not answer';
   return status ? `${what}. Below is its report of ${instant(answeredAt)}.` : `${what}.`;
 }
 
 /** The lines below the headline. A phone folds all but the first, so that the first check stays in sight. */
 function furtherLines(lines) {
   const items = lines.map(([tone, words]) => h('li', { 'data-state': tone }, words));
-  if (items.length < 2 || !matchMedia('(max-width: 52rem)').matches) return items;
+  if (items.length < 2 || !isPhone()) return items;
   const [first, ...rest] = items;
   return [first, h('li', { key: 'more' }, h('details', h('summary', `${rest.length} more`), h('ul', rest)))];
 }
@@ -52,7 +53,7 @@ function furtherLines(lines) {
 function draw() {
   if (needsLogin()) return drawEntrance();
   const { status, failure } = store;
-  markStale(failure && failureText(store));
+  markStale(failure && [failureText(store), status && failure !== OUTDATED && otherPages()]);
   if (!status) return;
   const { view, name } = route(), all = tabs();
   const chosen = view === 'check' ? 'checks' : Object.hasOwn(all, view) ? view : firstView();
@@ -77,9 +78,11 @@ function expire() {
 }
 
 store.refresh = repeat(async () => {
+  // Another tab may have signed in. Until then, the node refuses this request.
+  if (store.session === null) await request('/api/session?renew=false').then(setSession, () => null);
   if (!needsLogin()) {
     store.failure = await loadReports().then(() => !isReadOnly && route().view === 'settings' && loadSettings()).catch(error => error);
-    if (!isReadOnly && store.failure?.status === 401) {
+    if (!isReadOnly && lacksLogin(store.failure)) {
       // A new password may have replaced the cookie of that request meanwhile.
       await reloadSession();
       store.failure = store.session === null ? null : OUTDATED;

@@ -18,26 +18,31 @@ export async function loadRevisions() {
   if (!isCurrent) store.revisions = await post('/revisions', { count: revisionsMax });
 }
 
+const withoutImages = text => text.replace(/(data:image\/[\w+]+;base64,)[\w+/=]{40,}/g, '$1…');
+
 /** The lines of a diff. A line that begins with `@` separates its parts. */
-const diffLines = lines => lines.length > 0 && h('pre', lines.slice(1).map(line =>
+const diffLines = lines => lines.length > 0 && h('pre', lines.slice(1).map(withoutImages).map(line =>
   line.startsWith('@') ? '…\n' : line.startsWith(' ') ? `${line}\n` : h(line.startsWith('+') ? 'ins' : 'del', line)));
 
 async function showRevision(revision, previous) {
   const { text, changed } = await post('/revision', { revision, base: previous ?? 0 });
   openDialog(`Revision ${revision}`, [
     changed && [h('h3', `Changes since revision ${previous}`), sentences([...changed.changes, ...changed.secrets]), diffLines(changed.diff)],
-    h('details', { open: !changed }, h('summary', 'The whole file'), h('pre', text)),
+    h('details', { open: !changed }, h('summary', 'The whole file'), h('pre', withoutImages(text))),
   ]);
 }
 
-async function goBack(revision) {
+/** Asks before it goes back. If cluster.yaml changes meanwhile, it asks again, with that `news`. */
+async function goBack(revision, news) {
   const review = await post('/restore', { revision, preview: true }), { base, changes, diff, refusals } = review;
-  const restore = async () => {
-    await post('/restore', { base, revision, accepted: [...review.lost_windows, ...review.page_changes] });
-    return `Went back to revision ${revision}.`;
-  };
+  const accepted = [...review.lost_windows, ...review.page_changes];
+  const restore = dialog => post('/restore', { base, revision, accepted }).then(() => `Went back to revision ${revision}.`, error => {
+    if (!error.body?.revision || !dialog.open) throw error;
+    return () => goBack(revision, 'Another operator has just changed cluster.yaml. Nothing is changed yet, and this list is current again.');
+  });
   const effect = !diff.length ? 'would change nothing.' : changes.length ? 'has these effects:' : 'changes only comments or the layout.';
   openDialog(`Go back to revision ${revision}`, [
+    news && h('p.warning', news),
     refusals.map(refusal => h('p.alarm', 'This cannot be done. ', withCode(asSentence(refusal)))),
     h('p', `Going back ${effect}`),
     sentences([...changes, ...review.secrets, ...review.references, ...review.page_changes, ...review.warnings]),

@@ -8,40 +8,42 @@ const MASK = /REDACTED-[0-9a-f]{12}/g;
 /** The code point of ①, which 137 other enclosed numbers and letters follow. */
 const FIRST_SIGN = 0x2460;
 
-/** The sign of each mask in the open form. All its fields share them, so that a sign can be moved to another field. */
-let signs = new Map(), formText = '';
-
 export const hasMasks = value => JSON.stringify(value).search(MASK) >= 0;
 
-/** Begins a form for `entry`. A character that is text in that entry is not used as a sign. */
-export function beginSigns(entry) {
-  signs = new Map();
-  formText = JSON.stringify(entry);
-}
+/** The sign of each mask in the form for `entry`. All its fields share them, so that a sign can be moved to another field. */
+export class Signs {
+  #byMask = new Map();
+  #formText;
 
-function signOf(mask) {
-  for (let code = FIRST_SIGN; !signs.has(mask); code++) {
-    const sign = String.fromCodePoint(code);
-    if (!formText.includes(sign) && ![...signs.values()].includes(sign)) signs.set(mask, sign);
+  constructor(entry) {
+    this.#formText = JSON.stringify(entry);
   }
-  return signs.get(mask);
-}
 
-/** Replaces the signs in a value that was entered by their masks. */
-const withMasks = entered => entered === undefined ? undefined
-  : JSON.parse([...signs].reduce((json, [mask, sign]) => json.replaceAll(sign, mask), JSON.stringify(entered)));
+  /** A character that is text in the entry is not used as a sign. */
+  of = mask => {
+    for (let code = FIRST_SIGN; !this.#byMask.has(mask); code++) {
+      const sign = String.fromCodePoint(code);
+      if (!this.#formText.includes(sign) && ![...this.#byMask.values()].includes(sign)) this.#byMask.set(mask, sign);
+    }
+    return this.#byMask.get(mask);
+  };
+
+  /** Replaces the signs in a value that was entered by their masks. */
+  withMasks = entered => entered === undefined ? undefined
+    : JSON.parse([...this.#byMask].reduce((json, [mask, sign]) => json.replaceAll(sign, mask), JSON.stringify(entered)));
+}
 
 /**
  * Prepares `value` for an input, which begins with `shown`. `restore` turns the input's value into
  * the one to send. `note` is help for the field, and `controls(input)` is content beside it.
  */
-export function withoutMasks(value) {
+export function withoutMasks(value, signs) {
   const masks = [...new Set(JSON.stringify(value)?.match(MASK))];
-  return masks.includes(value) ? wholeSecret(value) : embeddedSecrets(value, masks);
+  return masks.includes(value) ? wholeSecret(value, signs) : embeddedSecrets(value, masks, signs);
 }
 
 /** The input is empty, and that keeps the secret. */
-function wholeSecret(mask) {
+function wholeSecret(mask, { withMasks }) {
   let isRemoved = false;
   const controls = input => {
     const toggle = button('', () => {
@@ -61,7 +63,7 @@ function wholeSecret(mask) {
 }
 
 /** Each secret within a URL, a header or a command is one character. */
-function embeddedSecrets(value, masks) {
+function embeddedSecrets(value, masks, { of: signOf, withMasks }) {
   if (!masks.length) return { shown: value, controls: () => null, restore: withMasks };
   return {
     shown: JSON.parse(JSON.stringify(value).replace(MASK, signOf)),

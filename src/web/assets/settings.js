@@ -5,7 +5,7 @@ import { listOf, textsOf } from './choices.js';
 import { action } from './dialog.js';
 import { h } from './dom.js';
 import { askToRemove, editCheck, editContact, editPublicPage, editUplink } from './editor.js';
-import { count, joined } from './format.js';
+import { count, joined, withLocalTimes } from './format.js';
 import { groupPagesPanel, isOnMainPage } from './group_pages.js';
 import { listPanel, panel, pill } from './parts.js';
 import { request } from './requests.js';
@@ -25,7 +25,7 @@ const isDefault = contact => textsOf(store.document.tree.notify).includes(`${con
 
 /** What the removal of `contact` leads to. A paused contact takes over no alerts. */
 function afterRemoval(contact) {
-  const isReplaced = listOf(store.document.tree.contacts).some(other => other !== contact && isDefault(other) && other.paused !== true);
+  const isReplaced = listOf(store.document.tree.contacts).some(other => other.name !== contact.name && isDefault(other) && other.paused !== true);
   return isReplaced || !isDefault(contact) ? 'It gets no more alerts.' : h('span.alarm',
     'This is the last default contact. Without it, nobody is alerted about the cluster, or about checks that name no contact of their own. ',
     'To prevent that, first edit another contact and make it a default contact.');
@@ -38,12 +38,12 @@ function contactEntry(contact) {
   return h('li.ends.wrap', { key: name },
     h('div',
       h('p', h('b', name), ' ', h('small', joined(kind, isDefault(contact) && 'default contact')), ' ', contact.paused === true && pill('paused')),
-      failure && h('p.alarm', failure.reason)),
+      failure && h('p.alarm', withLocalTimes(failure.reason))),
     h('div.controls',
       may('operate') && action('Send a test', () => testContact(name), { about: name }),
       may('admin') && [
         action('Edit', () => editContact(name), { about: name }),
-        action('Remove', () => askToRemove('contacts', [name], afterRemoval(contact)), { about: name }),
+        action('Remove', () => askToRemove('contacts', [name], () => afterRemoval(contact)), { about: name }),
       ]));
 }
 

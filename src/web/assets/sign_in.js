@@ -5,7 +5,10 @@ import { h, show } from './dom.js';
 import { labelled } from './inputs.js';
 import { Refusal } from './requests.js';
 import { post } from './session.js';
-import { refresh, setSession, store } from './store.js';
+import { refresh, route, setSession, store } from './store.js';
+
+/** The address has this view until the node confirms a sign-out. The page may load anew before that. */
+const SIGNING_OUT = 'signing-out';
 
 const password = (label, autocomplete, help) => labelled(label, h('input', { type: 'password', autocomplete, required: true }), help);
 const newPassword = () => password('New password', 'new-password', 'At least 15 characters. A few unrelated words will do.');
@@ -21,6 +24,7 @@ function refuseTypo(first, again) {
 }
 
 function enter(session) {
+  if (route().view === SIGNING_OUT) history.replaceState(null, '', '/');
   setSession(session);
   return refresh();
 }
@@ -28,7 +32,9 @@ function enter(session) {
 export function signInView() {
   const name = nameField(), secret = password('Password', 'current-password'), remember = rememberBox();
   const signIn = async () => enter(await post('/login', { name: name.input.value.trim(), password: secret.input.value, remember: remember.input.checked }));
-  return h('section.entrance', h('h2', 'Sign in'), form([name.node, secret.node, remember.node], { 'Sign in': signIn }),
+  return h('section.entrance', h('h2', 'Sign in'),
+    route().view === SIGNING_OUT && h('p.warning', 'You are signed out on this node, but the cluster has not confirmed that. The other nodes follow once there is a master.'),
+    form([name.node, secret.node, remember.node], { 'Sign in': signIn }),
     h('small', 'To set or reset a password, run ', h('code', 'quorate operator password NAME'), ' on a node.'));
 }
 
@@ -61,8 +67,16 @@ function changePassword() {
   openDialog('Change your password', Object.values(fields).map(field => field.node), { Save }, placeAmong(fields));
 }
 
+async function signOut() {
+  const { href } = location;
+  history.replaceState(null, '', `/#/${SIGNING_OUT}`);
+  await post('/logout', {});
+  history.replaceState(null, '', href);
+  location.reload();
+}
+
 export function accountControls() {
   const { operator, permission, proxy } = store.session;
   const name = h('small', `${operator} (${permission})`);
-  return proxy ? name : [name, action('Password', changePassword), action('Sign out', () => post('/logout', {}).then(() => location.reload()))];
+  return proxy ? name : [name, action('Password', changePassword), action('Sign out', signOut)];
 }

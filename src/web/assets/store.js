@@ -1,7 +1,7 @@
 // What the status page knows, and the requests that keep it current. Views only read it.
 
 import { closeDialogs, grouped } from './dom.js';
-import { DAY, HOUR, MINUTE } from './format.js';
+import { DAY, HOUR, MINUTE, withLocalTimes } from './format.js';
 import { Refusal, request } from './requests.js';
 
 /** For each step of the bars: the period, and the step and the length of its latency chart. */
@@ -49,7 +49,8 @@ export const stateOfLevel = level => ({ good: 'up', notice: 'maintenance', warni
 
 /** The findings, each with its `state`. An effect that only a later release knows counts as a risk. */
 export function findings() {
-  return store.status.findings.map(finding => ({ ...finding, state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));
+  return store.status.findings.map(finding =>
+    ({ ...finding, message: withLocalTimes(finding.message), state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));
 }
 
 /** The findings that follow from no other, each with its `consequences` and the gravest `state` among them all. */
@@ -164,5 +165,8 @@ export async function loadReports() {
   ]);
   if (view === 'cluster' || firstView() === 'cluster') {
     await Promise.all([load('cluster', '/cluster', 4000), load('history', '/history')]);
+  } else {
+    // It would pass as current when the view is opened again.
+    store.history = null;
   }
 }

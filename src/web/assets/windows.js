@@ -3,12 +3,12 @@
 import { boxes, groupsOf, listOf, namesOf, someOf } from './choices.js';
 import { action, confirmed, openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { Draft } from './editor.js';
+import { Draft } from './draft.js';
 import { HOUR, joined, moment } from './format.js';
 import { isSame, labelled, select, utcTime, wholeField } from './inputs.js';
 import { listPanel, pill } from './parts.js';
 import { Refusal } from './requests.js';
-import { may, post } from './session.js';
+import { currentDocument, edit, may } from './session.js';
 import { store } from './store.js';
 
 const WEEKDAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
@@ -41,12 +41,26 @@ function recurrenceField(key, value) {
     const until = `${textOf(endDay)} ${end.input.value === end.input.defaultValue ? old.end : textOf(end)}`.trim();
     return empty() ? undefined : `${textOf(days)} ${textOf(start)}-${until} ${textOf(zone)}`.trim();
   };
-  const node = h('div.fields', days?.node, h('div.fields.pairs', start.node, end.node, zone.node, endDay?.node));
+  const node = h('div.fields', days?.node, h('div.fields.pairs', start.node, end.node), endDay?.node, zone.node);
   return wholeField({ node, fail: message => (empty() ?? (/zone/i.test(message) ? zone : days ?? start)).fail(message) }, value, schedule);
 }
 
-/** Opens the form with the values `pairs`. Its schedules become kinds. `changeOf` gets the new window. */
-function openForm(title, draft, pairs, changeOf) {
+/** A window has no name, and its index changes when an earlier one is removed. */
+const indexOf = (tree, planned) => listOf(tree.silences).findIndex(other => isSame(other, planned));
+
+const GONE = 'another operator has just changed or removed this window';
+
+/** Saves `planned` in place of the window `original`; without one, as a new window. */
+async function saveWindow(draft, planned, original) {
+  const { revision, tree } = await currentDocument(), index = original ? indexOf(tree, original) : listOf(tree.silences).length;
+  // Otherwise the node tells by the earlier revision whether this request has been made already.
+  if (original && index >= 0) draft.revision = revision;
+  if (index >= 0) draft.path[1] = index;
+  await draft.save([original ? { path: draft.path, set: planned } : { path: ['silences'], add: planned }]);
+}
+
+/** Opens the form with the values `pairs`. Its schedules become kinds. `original` is the window that it edits, if any. */
+function openForm(title, draft, pairs, original) {
   const { keys } = draft.declarations.silences, key = name => keys.find(own => own.name === name);
   const kinds = SCHEDULES.map(name => ({ key: key(name), options: name === 'from' ? [key('until')] : [] }));
   const old = partsOf(pairs.daily ?? pairs.weekly ?? pairs.monthly ?? `02:00-04:00 ${Intl.DateTimeFormat().resolvedOptions().timeZone}`);
@@ -60,9 +74,11 @@ function openForm(title, draft, pairs, changeOf) {
     const planned = draft.field.read();
     // As `quorate silence --group` writes it, whose `--end` then finds the window.
     if (Array.isArray(planned.group) && planned.group.length === 1) [planned.group] = planned.group;
-    await draft.send('/edit', [changeOf(planned)]).catch(error => {
+    await saveWindow(draft, planned, original).catch(error => {
+      if (!error.body?.conflicts) throw error;
       // Saving again must not overwrite the window that has taken this one's index.
-      throw error.status === 409 && error.body.path ? new Refusal(409, { reason: error.message, hint: 'open the window again' }) : error;
+      original = undefined;
+      throw new Refusal(409, { reason: GONE, hint: 'save again to add yours as a new window' });
     });
     return 'The maintenance is planned.';
   };
@@ -72,16 +88,19 @@ function openForm(title, draft, pairs, changeOf) {
 
 /** The form for a new window, of `check` if there is one. */
 export async function planMaintenance(check) {
-  const draft = await Draft.open(['silences']);
-  draft.path.push(listOf(draft.tree.silences).length);
-  openForm('Plan maintenance', draft, check ? { checks: [check] } : {}, add => ({ path: ['silences'], add }));
+  openForm('Plan maintenance', await Draft.open(['silences']), check ? { checks: [check] } : {});
+}
+
+/** The path of the window `planned`, which must still exist. */
+function pathOf(tree, planned) {
+  if (indexOf(tree, planned) < 0) throw new Refusal(409, { reason: GONE, hint: 'the list shows what is planned now' });
+  return ['silences', indexOf(tree, planned)];
 }
 
 async function editWindow(planned) {
-  const draft = await Draft.open(['silences']), index = listOf(draft.tree.silences).findIndex(other => isSame(other, planned));
-  if (index < 0) throw new Refusal(409, { reason: 'another operator has just changed or removed this window' });
-  draft.path.push(index);
-  openForm('Edit maintenance', draft, planned, set => ({ path: draft.path, set }));
+  const draft = await Draft.open([]);
+  draft.path = pathOf(draft.tree, planned);
+  openForm('Edit maintenance', draft, planned, planned);
 }
 
 function scheduleText({ from, until, daily, weekly, monthly }) {
@@ -92,9 +111,9 @@ function scheduleText({ from, until, daily, weekly, monthly }) {
   return `${daily ? 'Every day' : weekly ? `Every ${listed}` : `Monthly (${listed})`} from ${start} to ${`${endDay} ${end}`.trim()}, ${zone}`;
 }
 
-function windowEntry(planned, index) {
-  const { title, until, checks, group } = planned, when = scheduleText(planned), about = title ?? when, base = store.document.revision;
-  const remove = () => post('/edit', { base, changes: [{ path: ['silences', index] }] }).then(() => 'The window is removed.');
+function windowEntry(planned) {
+  const { title, until, checks, group } = planned, when = scheduleText(planned), about = title ?? when;
+  const remove = () => edit(tree => [{ path: pathOf(tree, planned) }]).then(() => 'The window is removed.');
   const covered = [...listOf(group).map(name => `the group ${name}`), ...listOf(checks)].join(', ') || 'All checks and nodes';
   return h('li.ends.wrap', { key: about },
     h('div', h('p', title ? h('b', title) : when, Date.parse(until) < Date.now() && [' ', pill('paused', 'over')]),

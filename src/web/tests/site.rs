@@ -1,5 +1,6 @@
 //! The public pages of a cluster whose master and clock the test drives.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_alerting::command::MonitorCommand;
@@ -63,6 +64,13 @@ impl Site {
                 self.record = record;
             }
         }
+    }
+
+    /// Like `run_for`, and adds that time to the uptime history.
+    pub(super) fn count_for(&mut self, seconds: u64) {
+        let from_s = self.now.wall.0 / 1000;
+        self.run_for(seconds);
+        self.history.count(from_s..from_s + seconds, &self.record, &BTreeSet::new(), &|_| None);
     }
 
     pub(super) fn command(&mut self, command: MonitorCommand) {

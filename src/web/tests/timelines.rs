@@ -149,3 +149,29 @@ fn assert_agreement(site: &Site, subscriber: &Subscriber, place: &str) {
     assert_eq!(word(&status["headline"]).ends_with(" down"), is_any_down, "{place}");
     assert!(badge("badge.svg").contains(&format!(">{}<", word(&status["state"]))), "{place}");
 }
+
+#[test]
+fn an_outage_across_midnight_is_one_incident_and_is_divided_between_two_days() {
+    let mut site = Site::new("checks: [{name: shop, beat: 1d, public: true}]");
+    let beat = |failure| MonitorCommand::Beat { check: "shop".into(), failure };
+    let last_days = |site: &Site| {
+        let days = site.json("status.json")["checks"][0]["down_ms"].as_array().unwrap().clone();
+        [days[days.len() - 2].as_u64(), days[days.len() - 1].as_u64()]
+    };
+
+    // The command takes a second, so the outage is counted from 23:58.
+    site.now.wall.0 += 86_400_000 - site.now.wall.0 % 86_400_000 - 121_000;
+    site.command(beat(Some("broken".to_owned())));
+    site.count_for(60);
+    assert_eq!(last_days(&site), [None, Some(60_000)]);
+
+    site.count_for(240);
+    assert_eq!(last_days(&site), [Some(120_000), Some(180_000)]);
+    assert_eq!(site.json("status.json")["state"], "down");
+
+    site.command(beat(None));
+    site.count_for(60);
+    assert_eq!(last_days(&site), [Some(120_000), Some(180_000)]);
+    assert_eq!(site.json("status.json")["incidents"].as_array().unwrap().len(), 1);
+    assert_eq!(site.json("feed.json")["items"].as_array().unwrap().len(), 2);
+}

@@ -71,7 +71,12 @@ fn a_session_ends_when_it_is_idle_and_at_its_absolute_limit() {
     };
 
     // Each case has a kind of session, its idle timeout and its maximum lifetime, both in hours.
-    for (kind, idle, life) in [(CookieKind::Brief, 2, 12), (CookieKind::Remembered, 168, 720)] {
+    let kinds = [
+        (CookieKind::Brief, 2, 12),
+        (CookieKind::Remembered, 168, 720),
+        (CookieKind::Device, 8760, 8760),
+    ];
+    for (kind, idle, life) in kinds {
         assert!(is_valid(kind, 0, idle - 1) && !is_valid(kind, 0, idle));
         assert!(is_valid(kind, life - 1, life - 1) && !is_valid(kind, life - 1, life));
         assert!(!is_valid(kind, 3, 0), "a renewal time far in the future must be rejected");
@@ -311,13 +316,14 @@ fn a_silence_window_is_matched_regardless_of_its_title() {
 }
 
 #[test]
-fn a_single_edit_can_pause_more_than_a_hundred_checks() {
-    let names: Vec<_> = (0..101).map(|number| format!("c{number}")).collect();
-    let checks: Vec<_> = names.iter().map(|name| format!("{{name: {name}, beat: 1h}}")).collect();
+fn a_single_edit_can_pause_all_checks_of_a_large_file() {
+    let names: Vec<_> = (0..1000).map(|number| format!("c{number}")).collect();
+    let keys = format!("beat: 1h, description: {}", "a".repeat(200));
+    let checks: Vec<_> = names.iter().map(|name| format!("{{name: {name}, {keys}}}")).collect();
     let text = text(&new_keys(), &format!("checks: [{}]\n", checks.join(", ")));
 
     let pauses = names.iter().map(|name| json!({"path": ["checks", name, "paused"], "set": true}));
-    assert_eq!(changed(pauses.collect(), &text).unwrap().matches("paused").count(), 101);
+    assert_eq!(changed(pauses.collect(), &text).unwrap().matches("paused").count(), 1000);
 }
 
 #[test]
@@ -335,6 +341,31 @@ fn removing_an_unnamed_entry_twice_is_a_conflict_and_spares_the_next_entry() {
         ConcurrentEdits::between(&stored(&base), &stored(&now)).conflicts(&removal).len(),
         1
     );
+}
+
+#[test]
+fn a_form_reaches_each_key_of_a_short_form() {
+    let url = json!({"path": ["contacts", "a", "webhook", "url"], "set": "https://b.example/"});
+    let method = json!({"path": ["contacts", "a", "webhook", "method"], "set": "PUT"});
+    let expect = |key: &str| json!({"path": ["checks", "a", "expect", key], "set": "2xx"});
+    let contact = |value| format!("contacts: [{{name: a, webhook: {value}}}]\n");
+    let check = |value| format!("checks: [{{name: a, http: 'http://a/', expect: {value}}}]\n");
+
+    for (stored, changes, wanted) in [
+        (contact("{file: /a}"), json!([url]), contact("'https://b.example/'")),
+        (contact("{file: /a}"), json!([method]), contact("{url: {file: /a}, method: PUT}")),
+        (
+            contact("'https://b.example/a'"),
+            json!([url, method]),
+            contact("{url: 'https://b.example/', method: PUT}"),
+        ),
+        (check("ok"), json!([expect("body")]), check("{body: 2xx}")),
+        (check("[a, b]"), json!([expect("absent")]), check("{body: [a, b], absent: 2xx}")),
+    ] {
+        let keys = new_keys();
+        let result = changed(changes, &text(&keys, &stored)).unwrap();
+        assert_eq!(yaml_text(&result).tree(), yaml_text(&text(&keys, &wanted)).tree(), "{result}");
+    }
 }
 
 #[test]

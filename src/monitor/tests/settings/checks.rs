@@ -277,6 +277,30 @@ fn windows(keys: &str) -> Windows {
 }
 
 #[test]
+fn a_weekly_window_returns_at_its_local_time_in_each_week_of_a_year() {
+    if !has_time_zones() {
+        return;
+    }
+    let windows = windows("weekly: Sat 22:00-23:00 Europe/Berlin");
+    let hour = Duration::from_hours(1);
+
+    let mut last = utc("01-02 21:00");
+    let mut odd_weeks = Vec::new();
+    for week in 1..=51 {
+        let (from, until) = windows.next("a", last.after(hour)).unwrap();
+        assert_eq!(until.since(from), hour);
+        assert!(windows.active(last.after(hour)).is_empty() && !windows.active(from).is_empty());
+        if from.since(last) != hour * 168 {
+            odd_weeks.push((week, from));
+        }
+        last = from;
+    }
+
+    // The clocks change on March 28 and on October 31.
+    assert_eq!(odd_weeks, [(13, utc("04-03 20:00")), (44, utc("11-06 21:00"))]);
+}
+
+#[test]
 fn a_silence_follows_the_local_time_of_its_time_zone() {
     if !has_time_zones() {
         return;

@@ -36,7 +36,8 @@ function group([name, checks], _, groups) {
   const worst = Object.keys(WORDS).find(state => checks.some(check => check.state === state));
   const affected = checks.filter(check => check.state === worst).length;
   const open = status.checks.length <= UNFOLDED_MAX || groups.length === 1 || worst === 'down' || worst === 'degraded';
-  return h('section', { key: name }, h('details', { open },
+  // A visitor's own choice lasts until the group gets or loses its reason to be open.
+  return h('section', { key: name }, h('details', { open, key: open },
     h('summary', h('h2', name ?? 'Services'), pill(worst, WORDS[worst] + (affected < checks.length ? `: ${affected} of ${checks.length}` : ''))),
     h('ul.entries', checks.map(service))));
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{Reply, founded, get, http_address, send_raw, send_request, start_monitoring};
 
 /// The maximum total size of a page's scripts and styles, which are embedded in the binary.
-const ASSETS_BYTES_MAX: usize = 180 << 10;
+const ASSETS_BYTES_MAX: usize = 200 << 10;
 
 /// Returns each part of `text` that begins after an occurrence of `from` and ends before the next
 /// `to`.

@@ -101,6 +101,37 @@ fn no_edit_in_a_browser_loses_something_that_the_operator_was_not_shown() {
 }
 
 #[test]
+fn cancel_sends_nothing_more_and_a_late_outcome_touches_no_other_dialog() {
+    await_room(weights::BROWSER);
+    play_signed_in("cancelling.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn a_form_stores_what_a_command_would_store_or_refuses_it_at_a_field() {
+    await_room(weights::BROWSER);
+    play_signed_in("values.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn each_conflict_names_only_what_was_changed_and_has_a_way_on() {
+    await_room(weights::BROWSER);
+    play_signed_in("conflicts.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn an_operator_pauses_many_checks_and_is_asked_before_a_silence_is_shortened() {
+    await_room(weights::BROWSER);
+    play_signed_in("operating.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
+fn a_page_behind_a_proxy_ends_when_its_operator_is_removed() {
+    await_room(weights::BROWSER);
+    let web = "web: {proxy: [127.0.0.0/8], operator_header: Remote-User}\n";
+    play_signed_in("proxied.mjs", &started(1, |_| web.to_owned()), "");
+}
+
+#[test]
 fn a_follower_shows_the_votes_probes_and_beats_of_a_check_across_a_failover() {
     await_room(weights::BROWSER);
     if require(&["curl"]).is_none() {

@@ -92,6 +92,11 @@ export class Operator {
     await sees(this.page.locator(`#${problem}`), words);
   }
 
+  /** The tree of cluster.yaml as the page gets it, with masks. */
+  stored() {
+    return this.page.evaluate(async () => (await (await fetch('/api/document')).json()).tree);
+  }
+
   async choosePassword() {
     await this.enter({ 'New password': PASSWORD, 'Repeat it': PASSWORD });
     await this.press('Save and sign in');

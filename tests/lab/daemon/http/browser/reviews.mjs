@@ -13,7 +13,7 @@ const question = page.getByRole('dialog', { name: 'Remove planned maintenance?' 
 
 const run = (...words) => quorate(alpha, ...words);
 const revision = async () => JSON.parse(await run('show', '--json')).revision;
-const stored = () => page.evaluate(async () => (await (await fetch('/api/document')).json()).tree);
+const stored = () => anna.stored();
 const storedCheck = async name => (await stored()).checks.find(check => check.name === name);
 const unfold = title => anna.activate(dialog.getByText(title, { exact: true }));
 const effects = () => dialog.locator('.effects li').allTextContents();

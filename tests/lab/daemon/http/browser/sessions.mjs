@@ -71,6 +71,21 @@ await play({
     assert.ok(!(await contents()).includes(token));
   },
 
+  async 'a sign-out that the cluster has not confirmed says so, and a sign-in in another tab ends the form'() {
+    await page.route('**/api/logout', async route => {
+      await route.fetch();
+      await route.fulfill({ status: 503, json: { ok: false, reason: 'the others follow later' } });
+    }, { times: 1 });
+    await anna.press('Sign out');
+    await sees(page, 'the cluster has not confirmed that');
+    await look(page, 'unconfirmed-sign-out');
+    const other = await tabAt(urls.alpha);
+    await other.signIn('anna', NEW_PASSWORD);
+    await sees(other.page, 'anna (admin)');
+    await other.page.close();
+    await sees(page, 'anna (admin)');
+  },
+
   async 'a token ends when another tab signs in as somebody else, without a moment between the logins'() {
     const token = await showToken(), other = await tabAt(await linkFor('boris', 'admin'));
     await other.choosePassword();

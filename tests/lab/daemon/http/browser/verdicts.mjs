@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { DESKTOP, crash, eventually, nodes, parameters, play, quorate, sees } from './harness.mjs';
+import { DESKTOP, crash, eventually, look, nodes, parameters, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb, startSite } from './operator.mjs';
 
 const [, pidFile] = parameters;
@@ -59,5 +59,22 @@ await play({
     await anna.follow('Incidents');
     await sees(page, 'Without a master, this node does not know');
     assert.doesNotMatch(await page.locator('#view').innerText(), /No open incidents/);
+  },
+
+  async 'a return to the Cluster view shows no old account'() {
+    await page.waitForResponse(/\/api\/incidents/);
+    await page.waitForResponse(/\/api\/status/);
+    await page.route('**/api/history', () => {});
+    await anna.follow('Cluster');
+    await sees(page, 'Details of the election');
+    assert.equal(await page.getByText('What happened').count(), 0);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+
+  async 'the page of a dead node links to the others'() {
+    await crash(follower);
+    await sees(page.locator('#gone'), 'Other nodes');
+    assert.deepEqual(await page.locator('#gone a').evaluateAll(all => all.map(it => it.href)), [urls.a, urls.b].map(url => `${url}#/cluster`));
+    await look(page, 'dead-node');
   },
 });
