@@ -96,7 +96,7 @@ fn schema() -> Value {
 
 /// Removes the suffix `Report` from the name of a definition, or from a `$ref` to it.
 fn public_name(name: &str) -> &str {
-    name.strip_suffix("Report").unwrap_or(name)
+    name.trim_suffix("Report")
 }
 
 /// Prepares one subschema for publication: removes implementation details, converts doc comments to

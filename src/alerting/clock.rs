@@ -33,7 +33,7 @@ const STARTUP_WAIT: Duration = Duration::from_secs(3);
 const SET_BACK_AFTER: Duration = Duration::from_secs(3);
 /// How long cluster time ignores clocks that are behind the latest time in the replicated record.
 /// After that, the clocks are trusted, and the recorded time is assumed to be wrong.
-pub(crate) const BEHIND_RECORD_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const BEHIND_RECORD_MAX: Duration = Duration::from_hours(1);
 /// The timestamp of 2020-01-01. A clock that shows an earlier time has not been set, and is never
 /// trusted.
 const UNSET_BEFORE: WallTime = WallTime(1_577_836_800_000);

@@ -19,7 +19,7 @@ use crate::sending::{outcome, quorum};
 use crate::time::Now;
 
 /// The maximum duration of a silence.
-pub const SILENCE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+pub const SILENCE_MAX: Duration = Duration::from_hours(366 * 24);
 
 /// A request to change the replicated monitoring record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

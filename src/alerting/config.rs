@@ -110,7 +110,7 @@ impl WatchPolicy {
         notify: Vec::new(),
         nodes: None,
         quorum: None,
-        reboot: Duration::from_secs(600),
+        reboot: Duration::from_mins(10),
         checks: None,
         reports_failovers: false,
     };

@@ -207,16 +207,13 @@ impl NoticeOutcome {
 /// The wire format of [`SendOutcome`].
 #[derive(Serialize, Deserialize)]
 struct EncodedOutcome {
-    /// Always 0. The previous release requires this field, but ignores its value.
-    #[serde(default)]
-    delivered: u32,
     /// The fields `each`, `rest` and `refused` of `SendOutcome`.
     details: (Vec<NoticeOutcome>, NoticeOutcome, Vec<RefusedAddress>),
 }
 
 impl From<SendOutcome> for EncodedOutcome {
     fn from(SendOutcome { each, rest, refused }: SendOutcome) -> Self {
-        Self { delivered: 0, details: (each, rest, refused) }
+        Self { details: (each, rest, refused) }
     }
 }
 

@@ -3,8 +3,7 @@
 //! The *audience* of a note is the set of pages that showed its check when it was posted. No edit
 //! of cluster.yaml adds a page to it (M36).
 
-use std::collections::BTreeMap;
-use std::mem;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_protocol::text::{Name, one_line};
 use quorate_protocol::time::WallTime;
@@ -143,45 +142,53 @@ pub(crate) fn follow_edits(record: &mut Record, config: &MonitorConfig) {
 
 /// Updates the audiences for the pages that were added, renamed or removed since the last call.
 fn follow_pages(record: &mut Record, config: &MonitorConfig) {
-    let mut known = mem::take(&mut record.pages);
-    let mut audiences: Vec<_> =
-        record.notes.iter_mut().filter_map(|it| it.audience.as_mut()).collect();
+    let Record { pages: known, notes, .. } = record;
+    let mut audiences: Vec<_> = notes.iter_mut().filter_map(|it| it.audience.as_mut()).collect();
 
     for (name, page) in &config.pages {
-        let identity = PageIdentity { groups: page.groups.clone(), is_removed: false };
-        record.pages.insert(name.clone(), identity);
-        let before = known.remove(name);
-        if before.as_ref().is_some_and(|it| !it.is_removed) {
-            continue;
-        }
-
-        // The name of a removed page may be used again for another customer. The main page has no
-        // groups.
-        let is_same =
-            |old: &PageIdentity| old.groups == page.groups || !old.groups.is_disjoint(&page.groups);
-        if before.is_some_and(|it| !is_same(&it)) {
-            for audience in &mut audiences {
-                audience.remove(name);
-            }
-        }
-
-        let mut vanished =
-            known.iter().filter(|(old, it)| !it.is_removed && !config.pages.contains_key(*old));
-        let Some((old, _)) = vanished.find(|(_, it)| is_same(it)) else { continue };
-        let old = old.clone();
-        known.remove(&old);
-        for audience in &mut audiences {
-            if audience.remove(&old) {
-                audience.insert(name.clone());
+        match known.get_mut(name) {
+            Some(identity) if !identity.is_removed => identity.groups.clone_from(&page.groups),
+            Some(_) | None => {
+                let identity = PageIdentity { groups: page.groups.clone(), is_removed: false };
+                follow_new_page(name, identity, known, config, &mut audiences);
             }
         }
     }
 
-    for (name, identity) in known {
-        if audiences.iter().any(|audience| audience.contains(&name)) {
-            record.pages.insert(name, PageIdentity { is_removed: true, ..identity });
+    // A removed page is remembered for as long as a note names it.
+    known.retain(|name, identity| {
+        identity.is_removed = !config.pages.contains_key(name);
+        !identity.is_removed || audiences.iter().any(|audience| audience.contains(name))
+    });
+}
+
+/// Adds the page `name` to the `known` pages. It gets the notes of a page with the same customer
+/// that has just vanished from `config`, and loses those that another customer had under its name.
+fn follow_new_page(
+    name: &Name,
+    page: PageIdentity,
+    known: &mut BTreeMap<Name, PageIdentity>,
+    config: &MonitorConfig,
+    audiences: &mut [&mut BTreeSet<Name>],
+) {
+    // The main page has no groups.
+    let is_same =
+        |old: &PageIdentity| old.groups == page.groups || !old.groups.is_disjoint(&page.groups);
+    let is_reused = known.get(name).is_some_and(|removed| !is_same(removed));
+    let mut vanished =
+        known.iter().filter(|(old, it)| !it.is_removed && !config.pages.contains_key(*old));
+    let former_name = vanished.find(|(_, it)| is_same(it)).map(|(old, _)| old.clone());
+
+    for audience in audiences {
+        if is_reused {
+            audience.remove(name);
+        }
+        if former_name.as_ref().is_some_and(|old| audience.remove(old)) {
+            audience.insert(name.clone());
         }
     }
+    known.retain(|old, _| Some(old) != former_name.as_ref());
+    known.insert(name.clone(), page);
 }
 
 /// The notes while room is made among them, oldest first.

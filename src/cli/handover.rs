@@ -157,7 +157,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// How long to wait for the result of a handover. The timer is reset whenever the status shows that
 /// the old master is still stopping its services, or waits for a copy.
-pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_mins(1);
 
 /// How long to wait for a node to confirm that it takes part in elections again after a step-down.
 pub(crate) const ONLINE_LIMIT: Duration = Duration::from_secs(10);

@@ -114,7 +114,7 @@ fn keys_of(text: &mut String, mapping: &Mapping) {
 /// Appends the subsection for one command to `text`.
 fn command(text: &mut String, spec: &CommandSpec) {
     let usage = spec.usage();
-    let usage = escape(usage.strip_prefix("Usage: ").unwrap_or(&usage));
+    let usage = escape(usage.trim_prefix("Usage: "));
     text.push_str(&format!(
         ".SS {}\n{}\n.PP\n.nf\n{usage}\n.fi\n",
         escape(spec.name),

@@ -29,7 +29,7 @@ use crate::terminal::console::{Console, Outcome};
 /// system may delay its start. runit does so for 30 s.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(40);
 /// How long to wait for the running daemon to find a master and take its role.
-const SETTLES_WITHIN: Duration = Duration::from_secs(60);
+const SETTLES_WITHIN: Duration = Duration::from_mins(1);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 /// The recommended minimum number of voters. Three voters tolerate the loss of one.
 const VOTERS_WANTED: usize = 3;

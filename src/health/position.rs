@@ -38,7 +38,7 @@ pub fn parse_position(printed: &[u8]) -> Result<PrintedPosition, String> {
 /// Removes one pair of double or single quotes around `text`, if there is one.
 fn strip_quotes(text: &str) -> &str {
     for quote in ['"', '\''] {
-        if let Some(inner) = text.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
+        if let Some(inner) = text.strip_circumfix(quote, quote) {
             return inner;
         }
     }

@@ -95,7 +95,7 @@ impl<'a> TemplateDraft<'a> {
             // `printf` is supported only for padding, as in `"%-10s"`. The padding is dropped.
             "printf" => {
                 let (format, name) = split(rest);
-                let width = format.strip_prefix("\"%")?.strip_suffix('"')?;
+                let width = format.strip_circumfix("\"%", '"')?;
                 let kind = width.trim_start_matches(|c: char| c == '-' || c.is_ascii_digit());
                 let variable = self.variable(name)?;
                 if !["s", "d", "v"].contains(&kind) {

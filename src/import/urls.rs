@@ -126,7 +126,7 @@ pub(super) fn is_target(cell: &str) -> bool {
 /// Returns `text` without surrounding spaces, and without one pair of enclosing quotes.
 pub(super) fn unquoted(text: &str) -> &str {
     let inside = |[open, close]: [char; 2]| {
-        text.trim().strip_prefix(open)?.strip_suffix(close).filter(|it| !it.contains(close))
+        text.trim().strip_circumfix(open, close).filter(|it| !it.contains(close))
     };
     [['"', '"'], ['\'', '\''], ['“', '”']].into_iter().find_map(inside).unwrap_or(text).trim()
 }

@@ -182,5 +182,5 @@ fn refer_to_files(value: &mut YamlValue, draft: &mut EntryDraft) {
 
 /// Returns the name of the unset variable if `text` consists of exactly one placeholder.
 pub(super) fn sole_placeholder_name(text: &str) -> Option<&str> {
-    text.strip_prefix(OPEN)?.strip_suffix(CLOSE).filter(|name| !name.contains(OPEN))
+    text.strip_circumfix(OPEN, CLOSE).filter(|name| !name.contains(OPEN))
 }

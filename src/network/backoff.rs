@@ -14,7 +14,7 @@ pub const BACKOFF_MAX: Duration = Duration::from_secs(2);
 ///
 /// It is long because there may be thousands of observers. An observer that comes back connects on
 /// its own, and this node then dials it immediately.
-const AWAY_BACKOFF_MAX: Duration = Duration::from_secs(60);
+const AWAY_BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Exponential backoff with jitter, so that the other nodes do not all dial a restarted peer at the
 /// same moment.

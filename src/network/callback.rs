@@ -28,12 +28,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use aws_lc_rs::rand::{SystemRandom, generate};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use quorate_protocol::types::{ClusterId, NodeId, Pin};
 use quorate_system::poll::{Deadline, Interest, wait};
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::callback::{MAGIC, Ticket};
-use ring::rand::{SystemRandom, generate};
 use rustls::InvalidMessage;
 
 use crate::backoff::BACKOFF_MAX;

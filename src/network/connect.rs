@@ -17,7 +17,7 @@ use quorate_system::logger::repeated;
 use quorate_system::poll::Deadline;
 
 use crate::outbox::Outbox;
-use crate::socket::{Lookup, look_up, prepare};
+use crate::socket::{Lookup, limit_segments, look_up, prepare};
 use crate::stored_addresses::StoredAddresses;
 
 /// The timeout for connecting to one address.
@@ -324,6 +324,7 @@ impl<'a> Dialer<'a> {
             if let Some(source) = sources.for_target(target)? {
                 rustix::net::bind(socket, &source)?;
             }
+            limit_segments(socket)?;
             prepare(socket, user_timeout).map(|()| Deadline::after(CONNECT_LIMIT))
         };
 

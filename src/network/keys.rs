@@ -10,12 +10,12 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::digest;
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use pem_rfc7468::LineEnding;
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_system::atomic_file;
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519};
-use ring::digest;
-use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use rustix::fs::OFlags;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -201,7 +201,7 @@ impl Keys {
         let pin = pin_of(&certificate).map_err(|error| malformed(error.to_string()))?;
 
         // Check that the certificate belongs to the key.
-        let signing = rustls::crypto::ring::sign::any_eddsa_type(&key)
+        let signing = rustls::crypto::aws_lc_rs::sign::any_eddsa_type(&key)
             .map_err(|error| KeyError::Malformed(key_path, error.to_string()))?;
         CertifiedKey::new(vec![certificate.clone()], signing)
             .keys_match()

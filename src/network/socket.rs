@@ -6,9 +6,13 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
+use nix::sys::socket::{setsockopt, sockopt::TcpMaxSeg};
 use quorate_settings::resolve::resolved;
 use quorate_system::thread::spawn;
 use rustix::net::sockopt;
+
+/// The largest TCP segment between nodes. With its headers, a packet has at most 1,000 bytes.
+const SEGMENT_BYTES_MAX: u32 = 940;
 
 /// A name lookup in progress. The channel delivers the result.
 pub(crate) type Lookup = Receiver<io::Result<Vec<SocketAddr>>>;
@@ -43,6 +47,15 @@ pub fn prepare(socket: &TcpStream, user_timeout: Duration) -> io::Result<()> {
     socket.set_nonblocking(true)?;
     socket.set_nodelay(true)?;
     set_user_timeout(socket, user_timeout)
+}
+
+/// Keeps the packets of a connection small enough for any tunnel, even one that drops large packets
+/// silently. Each hello of a post-quantum handshake would fill a whole packet (F22).
+///
+/// `socket` must not be connected yet. The limit is then announced to the peer, and applies in both
+/// directions (`TCP_MAXSEG` in tcp(7)).
+pub(crate) fn limit_segments(socket: &TcpStream) -> io::Result<()> {
+    Ok(setsockopt(socket, TcpMaxSeg, &SEGMENT_BYTES_MAX)?)
 }
 
 /// Sets `TCP_USER_TIMEOUT`, the time after which unacknowledged data ends the connection.

@@ -32,6 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use quorate_protocol::durable::Identity;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::message::Envelope;
@@ -44,7 +45,6 @@ use quorate_system::thread::lock;
 use quorate_wire::findings::{Finding, SelfReport};
 use quorate_wire::frame::Class;
 use quorate_wire::hello::{HTTP_ADDRESS_MAX, Hello};
-use ring::rand::{SecureRandom, SystemRandom};
 
 pub(crate) use self::inbound::InboundSession;
 pub use self::status::ConnectionStatus;

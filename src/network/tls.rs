@@ -14,7 +14,7 @@ use quorate_wire::token::Seed;
 use quorate_wire::{cluster_query, join, operator, peer_link, roll_call};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::{cipher_suite, kx_group};
+use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -24,7 +24,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error,
     InvalidMessage, OtherError, ServerConfig, SignatureScheme,
 };
-use webpki::ring::ED25519;
+use webpki::aws_lc_rs::ED25519;
 
 pub use crate::keys::KeyError;
 pub use crate::keys::Keys;
@@ -351,19 +351,21 @@ impl PinVerifier {
 ///
 /// These algorithms are fast and free of side channels even on processors without AES instructions,
 /// such as that of a Raspberry Pi.
+///
+/// The key exchange resists a quantum computer. The previous release has only X25519. The first
+/// hello has a key share for that too, so it costs no further round trip (`hybrid_component` in the
+/// documentation of rustls).
 fn provider() -> CryptoProvider {
     static SIGNATURES: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
         all: &[ED25519],
         mapping: &[(SignatureScheme::ED25519, &[ED25519])],
     };
 
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is small")]
-    let defaults = rustls::crypto::ring::default_provider();
     CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS13_CHACHA20_POLY1305_SHA256],
-        kx_groups: vec![kx_group::X25519],
+        kx_groups: vec![kx_group::X25519MLKEM768, kx_group::X25519],
         signature_verification_algorithms: SIGNATURES,
-        ..defaults
+        ..default_provider()
     }
 }
 

@@ -14,7 +14,7 @@ pub const SETTLE_WITHIN: Duration = Duration::from_secs(5);
 /// How much later than this daemon a peer or the service runner may start.
 pub const START_WITHIN: Duration = Duration::from_secs(15);
 /// How long a peer may stay away after a clean stop. This allows for a reboot.
-pub(crate) const RETURN_WITHIN: Duration = Duration::from_secs(10 * 60);
+pub(crate) const RETURN_WITHIN: Duration = Duration::from_mins(10);
 
 /// A condition that is checked repeatedly, and logged once if it lasts.
 #[derive(Debug, Default)]

@@ -35,7 +35,7 @@ const READY: &str = "READY=1";
 /// How long the service manager may take to accept a message.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between status checks if no event occurs and no watchdog is configured.
-const POLL_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_mins(1);
 /// How many `WATCHDOG=1` messages are sent per watchdog timeout.
 const PINGS_PER_TIMEOUT: u32 = 4;
 

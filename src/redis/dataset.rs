@@ -21,7 +21,7 @@ const EPOCH_STEP_MAX: u64 = 100;
 const EPOCH_DIGITS_MAX: usize = 6;
 const TERM_DIGITS_MAX: usize = 18;
 /// How much later than another server a server may start without losing what it has saved.
-const LATE_START_MAX: Duration = Duration::from_secs(120);
+const LATE_START_MAX: Duration = Duration::from_mins(2);
 
 /// One server's copy of the data.
 pub struct Dataset {

@@ -11,7 +11,6 @@ use std::path::Path;
 
 use quorate_protocol::outlook::RECIPE_LAG_LIMIT;
 use quorate_wire::json;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 /// How long a replica may lack a write, and still be elected. The rest of the minute that redis.md
@@ -53,7 +52,7 @@ impl SeenWrites {
             .truncate(false)
             .mode(0o600)
             .open(path)?;
-        flock(&file, FlockOperation::LockExclusive)?;
+        file.lock()?;
         let old = io::read_to_string(&file)?;
 
         let mut writes = serde_json::from_str(&old).unwrap_or_default();

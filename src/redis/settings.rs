@@ -133,7 +133,7 @@ fn read_variables(path: &Path) -> io::Result<Variables> {
 /// Parses `NAME=VALUE`, unless a shell might do more with `line` than remove a pair of quotes.
 pub fn literal_assignment(line: &str) -> Option<(String, String)> {
     let (name, word) = line.split_once('=')?;
-    let quoted = ['"', '\''].into_iter().find_map(|it| word.strip_prefix(it)?.strip_suffix(it));
+    let quoted = ['"', '\''].into_iter().find_map(|it| word.strip_circumfix(it, it));
     let value = quoted.unwrap_or(word);
 
     let punctuation = if quoted.is_some() { "._-:/%, " } else { "._-:/%," };

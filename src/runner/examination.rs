@@ -551,8 +551,7 @@ fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
     for name in steps.into_iter().filter_map(Step::unit) {
         let parts = Init::running().and_then(|init| Unit { init, name }.parts().ok());
         // Strip `.service`, as `Step::unit` does, so that the two spellings of a name are equal.
-        let parts =
-            parts.iter().flatten().map(|part| part.strip_suffix(".service").unwrap_or(part));
+        let parts = parts.iter().flatten().map(|part| part.trim_suffix(".service"));
         units.extend(parts.chain([name]).map(str::to_owned));
     }
     units

@@ -38,7 +38,7 @@ const EXAMINE_EVERY: Duration = Duration::from_secs(15);
 const EXAMINE_SOONER: Duration = Duration::from_secs(3);
 /// An examination that takes longer than this is reported as stuck, as can happen on a dead network
 /// file system.
-const FINISH_WITHIN: Duration = Duration::from_secs(60);
+const FINISH_WITHIN: Duration = Duration::from_mins(1);
 /// The maximum length of a message in the results.
 pub(super) const TEXT_BYTES_MAX: usize = 250;
 

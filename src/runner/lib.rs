@@ -97,7 +97,6 @@ use quorate_wire::services::{
     RunnerExamination, RunnerMessage, RunnerOrder, RunnerReport, Situation,
 };
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 
@@ -177,7 +176,7 @@ fn lock(directory: &Path, top: SharedTop) -> Result<File, String> {
     // must not be able to modify the directory.
     let file = volume::open(directory, Owners::of_this_process(), top);
     let file = file.map_err(|why| why.to_string())?;
-    flock(&file, FlockOperation::LockExclusive).map_err(|error| failed(error.into()))?;
+    file.lock().map_err(failed)?;
     Ok(file)
 }
 
@@ -463,7 +462,7 @@ impl Runner {
     /// Sends a report of the state machine to the daemon, together with the examiner's results.
     fn report(&mut self, report: RunnerReport) {
         let examination = Box::new(self.examination());
-        let mut report = RunnerReport { examination, can_signal: true, ..report };
+        let mut report = RunnerReport { examination, ..report };
         self.reported = Some(report.clone());
         // A defect, such as a missing program, is reported as an *obstacle*, which makes this node
         // unfit to be master. Skip that if this node is master already: it would have to step down,

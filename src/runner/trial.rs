@@ -43,7 +43,7 @@ use crate::{
 
 /// The duration of a trial's lease. It is so long that in practice the lease ends only when this
 /// process exits.
-const TRIAL_MAX: Duration = Duration::from_secs(7 * 86_400);
+const TRIAL_MAX: Duration = Duration::from_hours(7 * 24);
 /// The longest time for which the loop in `Trial::run_steps` sleeps.
 const ROUND_MAX: Duration = Duration::from_millis(250);
 /// The remedy for a `health` probe that tests the master instead of its own node.

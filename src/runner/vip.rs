@@ -49,7 +49,7 @@ const RENEWER_ENDS_WITHIN: Duration = Duration::from_millis(100);
 /// before it exits, so that the announcement is sure to be sent.
 const ANNOUNCEMENT_SLACK: Duration = Duration::from_millis(100);
 /// The longest time for which `hold_addresses` sleeps.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const IDLE_MAX: Duration = Duration::from_mins(1);
 
 /// The hook's options, from its arguments or from a file.
 struct Options {

@@ -129,7 +129,7 @@ impl<'a> Address<'a> {
 /// Returns whether `host`, a name or an IP address, means the machine that connects to it. Linux
 /// treats a connection to the unspecified address like one to loopback.
 pub fn is_loopback(host: &str) -> bool {
-    if let Ok(ip) = host.parse::<IpAddr>() {
+    if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return ip.to_canonical().is_loopback() || ip.is_unspecified();
     }
     let name = host.trim_end_matches('.').to_ascii_lowercase();
@@ -204,7 +204,6 @@ fn check_host(host: &str) -> Result<(), AddressError> {
         (1..=63).contains(&label.len()) && hyphens_inside && label.bytes().all(allowed)
     };
 
-    let is_name =
-        host.len() <= 253 && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label);
+    let is_name = host.len() <= 253 && host.trim_suffix('.').split('.').all(is_label);
     if is_name { Ok(()) } else { Err(AddressError::BadHost) }
 }

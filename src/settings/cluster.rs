@@ -64,7 +64,7 @@ const TERM: Type<u64> = whole(0, 1 << 52);
 pub const PRIORITY_DEFAULT: u32 = 100;
 /// The default of `failback` under the `lowest-id` policy: how long a preferred node must be up
 /// before it gets mastership back.
-const FAILBACK_DEFAULT: Duration = Duration::from_secs(120);
+const FAILBACK_DEFAULT: Duration = Duration::from_mins(2);
 
 const NAME_RULE: &str = "a name has 1 to 64 characters of A-Z a-z 0-9 . _ -";
 const ID_HINT: &str = "add a line `id: \"...\"` with 32 hexadecimal digits, for example from \
@@ -473,7 +473,7 @@ pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
 
 /// Returns the SHA-256 hash of `body`, which is usually the text of cluster.yaml.
 pub fn hash(body: &str) -> Hash {
-    let digest = ring::digest::digest(&ring::digest::SHA256, body.as_bytes());
+    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, body.as_bytes());
     Hash(digest.as_ref().try_into().expect("a SHA-256 has 32 bytes"))
 }
 

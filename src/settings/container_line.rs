@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 
 /// The global options of the clients and of Compose that take no value.
 const GLOBAL_FLAGS: &str = "-D --debug --tls --tlsverify -r --remote --syslog --noout \
@@ -248,7 +248,7 @@ fn split_option(word: &str, is_flag: impl Fn(&str) -> bool) -> Vec<(String, Opti
         let name = format!("-{letter}");
         let rest = letters.as_str();
         if !rest.is_empty() && (rest.starts_with('=') || !is_flag(&name)) {
-            options.push((name, Some(rest.strip_prefix('=').unwrap_or(rest).to_owned())));
+            options.push((name, Some(rest.trim_prefix('=').to_owned())));
             break;
         }
         options.push((name, None));

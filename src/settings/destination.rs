@@ -13,7 +13,6 @@
 //! - A merge of two texts keeps the secrets of both sides (`refuse_merged_secrets`).
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use super::YamlText;
 use super::address::is_loopback;
@@ -452,9 +451,7 @@ fn is_encrypted(target: &YamlNode, entries: &Entries) -> bool {
     // A mapping with the key `to` is an email contact. Email uses TLS by default, unless the mail
     // server is on a loopback address.
     if get(entries, "to").is_some() {
-        let host = host_of(target);
-        let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-        return host != "localhost" && !address.is_ok_and(|it| it.is_loopback());
+        return !is_loopback(&host_of(target));
     }
 
     let url = spelling::scalar(target);

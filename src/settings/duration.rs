@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 /// The longest accepted duration, 366 days. Deadlines that are computed from it do not overflow.
-pub const LONGEST: Duration = Duration::from_secs(366 * 24 * 3600);
+pub const LONGEST: Duration = Duration::from_hours(366 * 24);
 
 /// The units, largest first, with their length in nanoseconds.
 const UNITS: [(&str, u128); 6] = [
@@ -174,4 +174,9 @@ pub fn show(span: Duration) -> String {
     let ns = span.as_nanos();
     let exact = UNITS.iter().find(|(_, length)| ns > 0 && ns.is_multiple_of(*length));
     exact.map_or_else(|| "0s".into(), |(name, length)| format!("{}{name}", ns / length))
+}
+
+/// Returns whether `period` is a whole number of days.
+pub fn is_whole_days(period: Duration) -> bool {
+    period.as_nanos().is_multiple_of(DAY)
 }

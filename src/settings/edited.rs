@@ -69,10 +69,7 @@ impl EditedDocument {
     /// Parses `text`, which a user has written to replace `base`. Its masks stand for the secrets of
     /// `base`, and must not send them to another host. `file` is its name in messages.
     pub fn of_text(base: &ClusterDocument, text: &str, file: &str) -> Result<Self, ConfigError> {
-        let given = cluster::user_text(text, file)?;
-        let edited = Self::of_whole_file(base, &given, file)?;
-        destination::refuse_moved_masks(&given, &base.source, file)?;
-        Ok(edited)
+        Self::of_masked(base, &cluster::user_text(text, file)?, file)
     }
 
     /// Like [`Self::of_text`], for the `text` of an earlier revision. An entry that has been renamed
@@ -85,7 +82,17 @@ impl EditedDocument {
         let restored =
             yaml_edit::undo_renames(base.source.tree(), &cluster::user_text(text, file)?)
                 .map_err(|error| ConfigError::new(file, error.to_string()))?;
-        Self::of_text(base, restored.text(), file)
+        Self::of_masked(base, &restored, file)
+    }
+
+    fn of_masked(
+        base: &ClusterDocument,
+        given: &YamlText,
+        file: &str,
+    ) -> Result<Self, ConfigError> {
+        let edited = Self::of_whole_file(base, given, file)?;
+        destination::refuse_moved_masks(given, &base.source, file)?;
+        Ok(edited)
     }
 
     /// Like [`Self::of_text`], for a text whose masks were checked by the program that made it.

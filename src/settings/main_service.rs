@@ -21,7 +21,7 @@ pub const COMMAND_LINE: &str = "command-line";
 
 /// How long a rolling update may take from one daemon to the last. Kubernetes needs up to three
 /// minutes with the supplied manifests.
-pub const ROLLOUT_WITHIN: Duration = Duration::from_secs(300);
+pub const ROLLOUT_WITHIN: Duration = Duration::from_mins(5);
 
 /// A valid definition of the service `main`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -356,8 +356,8 @@ fn with_masks(
     tree: &YamlNode,
     path: &[Step],
 ) -> Vec<SecretPart> {
-    // Number the keys in paths last. The previous release does not mask them, and every other mask
-    // must stand for the same secret in all releases.
+    // Number the keys in paths last. Users have stored files from releases that did not mask
+    // them, and every other mask in such a file must still stand for the same secret.
     ranges.sort_by_key(|range| urls::is_in_path(value, range));
 
     let mut secrets = Vec::new();

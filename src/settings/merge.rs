@@ -81,7 +81,7 @@ pub(super) fn merge(
 /// Returns `None` for a short form such as `ntfy=URL`, which replaces only the URL and keeps the
 /// stored secrets under `ntfy`.
 fn explicit_key(mapping: &Mapping, path: &[&str], value: Option<&YamlNode>) -> Option<String> {
-    let named = path.strip_suffix(&["file"]).unwrap_or(path);
+    let named = path.trim_suffix(&["file"]);
     let is_short_form = has_nested_keys(mapping, named) && !value.is_some_and(is_long);
     if is_short_form { None } else { Some(named.join(".")) }
 }

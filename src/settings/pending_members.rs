@@ -27,7 +27,7 @@ use super::{names, time};
 pub const INVITES_MAX: usize = 32;
 
 /// How long an invitation is valid by default.
-pub const INVITE_TTL: Duration = Duration::from_secs(60 * 60);
+pub const INVITE_TTL: Duration = Duration::from_hours(1);
 /// The expiry of the invitations for the nodes of `--peers`. Such a node must be able to join after
 /// an outage of any length, and even if the founder's clock was not set yet.
 pub const NEVER: &str = "9999-12-31T00:00:00Z";

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use quorate_protocol::runner::definition::START_TIMEOUT;
-use ring::digest::{SHA256, digest};
 
 use super::delegation::{Delegation, lasting_work};
 use super::error::{ConfigError, Location};
@@ -34,6 +34,8 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
 pub const STOPPED_KEY: &str = "stopped_services";
 /// The name by which a command of a service file runs quorate itself, wherever it is installed.
 pub const OWN_PROGRAM: &str = "quorate";
+/// The default of `stop`, and of `--grace` for a program of `quorate run`.
+pub const STOP_DEFAULT: &str = "90s";
 pub const STOP_MAX: Duration = hours(1);
 pub const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
@@ -128,7 +130,7 @@ keys! {
         /// How fresh this node's data is, in place of `position` in node.yaml.
         position: Option<ServicePosition> = mapping(&POSITION, position),
         /// How long a planned stop of all steps may take.
-        stop: Duration = duration(seconds(1), STOP_MAX).or("90s"),
+        stop: Duration = duration(seconds(1), STOP_MAX).or(STOP_DEFAULT),
         /// What follows if the service fails again after a restart: mastership moves, or the
         /// failure is only reported.
         on_fail: OnServiceFailure =

@@ -9,6 +9,7 @@
 
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use quorate_disk::state_dir::StateDir;
 use quorate_network::next_key::SpareKeys;
 use quorate_network::tls::{KeyError, Keys};
@@ -17,7 +18,6 @@ use quorate_settings::paths::STATE_FILE;
 use quorate_storage::RENEW;
 use quorate_storage::state_file::STORAGE_FILE;
 use quorate_system::failure::{Exit, Failure};
-use ring::rand::{SecureRandom, SystemRandom};
 
 /// The maximum size in bytes of the files that hold the storage id and the cluster id.
 const STORAGE_FILE_MAX: u64 = 64;

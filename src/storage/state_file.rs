@@ -63,7 +63,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(10);
 /// The interval is long because each test writes 17 KB, including the ext4 journal, and frequent
 /// tests would wear out an SD card. A long interval is harmless here, because such a voter only has
 /// to report a dead disk. A master tests more often, because it has to hand over to another node.
-const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(120);
+const FOLLOWER_PROBE_EVERY: Duration = Duration::from_mins(2);
 
 /// The interval between retries of a write that the disk refused.
 const RETRY_EVERY: Duration = Duration::from_secs(1);

@@ -19,7 +19,7 @@ use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use rustix::fs::{Access, FlockOperation, XattrFlags, access, flock, getxattr, setxattr};
+use rustix::fs::{Access, XattrFlags, access, getxattr, setxattr};
 use rustix::process::Signal;
 
 use crate::clock::pause;
@@ -430,7 +430,7 @@ fn is_quorate_group(entry: &DirEntry) -> bool {
 /// would then belong to the removed group.
 fn claim(path: &Path) -> Option<File> {
     let claim = File::open(path).ok()?;
-    flock(&claim, FlockOperation::NonBlockingLockExclusive).ok()?;
+    claim.try_lock().ok()?;
 
     let current = fs::metadata(path).ok()?;
     let locked = claim.metadata().ok()?;

@@ -16,15 +16,15 @@ const SOURCE_QUIET: Duration = Duration::from_secs(10);
 /// The number of lines that are logged about one source address in each period.
 const SOURCE_LINES: u64 = 1;
 /// The length of the period in which at most `PEER_LINES` lines are logged about one member.
-const PEER_QUIET: Duration = Duration::from_secs(60);
+const PEER_QUIET: Duration = Duration::from_mins(1);
 /// The number of lines that are logged about one member in each period. It is generous, because
 /// operators want to see the connections of members.
 const PEER_LINES: u64 = 100;
 /// The period during which an identical log line is not repeated.
-const REASON_QUIET: Duration = Duration::from_secs(60 * 60);
+const REASON_QUIET: Duration = Duration::from_hours(1);
 /// How long a throttle keeps its entry for an address, member or message after the entry's period
 /// has ended.
-const FORGET_AFTER: Duration = Duration::from_secs(60);
+const FORGET_AFTER: Duration = Duration::from_mins(1);
 /// The maximum number of addresses or members that are throttled individually. All further ones
 /// share a single entry.
 const SUBJECTS_MAX: usize = 32;

@@ -18,14 +18,14 @@ use quorate_system::thread::lock;
 use quorate_system::{atomic_file, clock};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::ServerConfig;
-use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 /// The lifetime of a generated certificate, in days. Apple's systems accept at most 825 days, and
 /// also require the purpose `serverAuth` (<https://support.apple.com/103769>).
 const VALID_DAYS: u32 = 820;
@@ -70,8 +70,8 @@ impl WebCertificate {
     }
 
     pub(super) fn server_config(self: &Arc<Self>) -> Arc<ServerConfig> {
-        let builder = ServerConfig::builder_with_provider(provider().into());
-        let builder = builder.with_protocol_versions(&[&TLS13]).expect("ring supports TLS 1.3");
+        let builder = ServerConfig::builder_with_provider(default_provider().into());
+        let builder = builder.with_protocol_versions(&[&TLS13]).expect("the provider has TLS 1.3");
         Arc::new(builder.with_no_client_auth().with_cert_resolver(self.clone()))
     }
 
@@ -143,7 +143,7 @@ fn parsed(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
         }
     };
 
-    CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(|error| {
+    CertifiedKey::from_der(chain, key, &default_provider()).map(Arc::new).map_err(|error| {
         if matches!(error, rustls::Error::InconsistentKeys(_)) {
             "the key does not belong to the first certificate in that file".to_owned()
         } else {
@@ -202,9 +202,4 @@ fn generate(names: &[String]) -> Result<String, rcgen::Error> {
     };
     Ok(pem("CERTIFICATE", params.self_signed(&key)?.der())
         + &pem("PRIVATE KEY", &key.serialize_der()))
-}
-
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is small")]
-fn provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }

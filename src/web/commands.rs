@@ -39,7 +39,7 @@ pub const CAPABILITY: Capability = Capability {
 };
 
 /// How long a one-time link for setting a password is valid.
-const LINK_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+const LINK_TTL: Duration = Duration::from_hours(24);
 /// How long a command waits for the nodes to apply an edit of cluster.yaml.
 const APPLIED_WITHIN: Duration = Duration::from_secs(5);
 /// The interval between status queries while waiting for the nodes to apply an edit.

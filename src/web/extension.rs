@@ -70,10 +70,6 @@ pub(super) enum WebRequest {
     Web,
     /// Asks the master to record that this session was signed out.
     SignOut(SessionName),
-    /// Asks the master whether every member can verify Argon2id password hashes. Every member can,
-    /// so the answer is always `Noted`. Only the previous release sends this request, and it stores
-    /// a PBKDF2 hash on any other answer.
-    AllReadArgon2,
     /// Asks the master to record these replaced password hashes, and to delete the expired ones.
     FormerHashes(FormerHashes),
 }
@@ -86,8 +82,6 @@ pub(super) enum WebAnswer {
     /// The master has committed the change at this position in the replicated history. A node has
     /// the change once it has reached this position.
     Recorded(Position),
-    /// The answer to `AllReadArgon2`.
-    Noted,
     Refused(String),
     Unavailable(String),
 }
@@ -138,7 +132,6 @@ impl WebInterface {
             let answer = match request {
                 WebRequest::Web => handler.answer_web(),
                 WebRequest::SignOut(session) => handler.answer_sign_out(&session),
-                WebRequest::AllReadArgon2 => WebAnswer::Noted,
                 WebRequest::FormerHashes(added) => handler.answer_former_hashes(&added),
             };
             // The second element is the binary attachment, which these answers do not use.

@@ -29,7 +29,7 @@ use super::{SignIn, WebRouter};
 
 /// While the listener is closed, its thread waits for a new cluster.yaml. This is the timeout of
 /// that wait, after which the thread simply waits again.
-const IDLE_FOR: Duration = Duration::from_secs(3600);
+const IDLE_FOR: Duration = Duration::from_hours(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The file in the state directory that holds the generated certificate and its key.
 const CERTIFICATE_FILE: &str = "web.pem";

@@ -19,7 +19,7 @@ use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 
 /// How long one failed attempt counts against a client.
-const ATTEMPT_COST: Duration = Duration::from_secs(60);
+const ATTEMPT_COST: Duration = Duration::from_mins(1);
 /// The number of failed attempts in quick succession after which a client has to wait.
 pub const ATTEMPTS_MAX: u32 = 5;
 /// The maximum number of tracked clients. To make room for another, the client whose failed

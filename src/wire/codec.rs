@@ -13,6 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::digest;
 use quorate_protocol::durable::{Byline, Document};
 use quorate_protocol::edit::{Edit, EditReply};
 use quorate_protocol::membership::ClusterConfig;
@@ -21,7 +22,6 @@ use quorate_protocol::message::{
     PeerState, Release, VoteReply, VoteRequest,
 };
 use quorate_protocol::types::{Hash, Nonce, Position, Term};
-use ring::digest;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ use crate::attachment;
 /// The maximum size of cluster.yaml in a message, in bytes (H14).
 pub const BODY_MAX: usize = 1 << 20;
 /// The longest time for which a heartbeat may ask a voter not to vote for another node (H18).
-const PROMISE_MAX: Duration = Duration::from_secs(300);
+const PROMISE_MAX: Duration = Duration::from_mins(5);
 /// The maximum number of characters of a peer's text that an error message quotes.
 const QUOTE_MAX: usize = 200;
 

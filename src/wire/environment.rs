@@ -101,5 +101,5 @@ pub fn plain() -> [(&'static str, String); 3] {
 /// Converts one of [`NAMES`] to its key in the JSON that a hook reads. For example, `QUORATE_NODE`
 /// becomes `node`.
 pub fn key(name: &str) -> String {
-    name.strip_prefix("QUORATE_").unwrap_or(name).to_ascii_lowercase()
+    name.trim_prefix("QUORATE_").to_ascii_lowercase()
 }

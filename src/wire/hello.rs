@@ -28,7 +28,7 @@ use crate::state_metadata::DiskProgress;
 /// version 1. A peer that lacks it skips unknown messages only from a node that announces it.
 pub const SPOKEN: Versions = Versions { oldest: 1, newest: 2 };
 /// The major and the minor number of the oldest release that may be a peer (R317).
-const OLDEST_PEER: (u32, u32) = (1, 3);
+const OLDEST_PEER: (u32, u32) = (2, 0);
 
 /// The maximum length of a release name, in bytes.
 const RELEASE_MAX: usize = 32;
@@ -122,20 +122,6 @@ pub struct Hello {
     /// cluster.yaml. This may include an entry for the receiver.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<NodeId, String>,
-}
-
-/// A hello as it is sent. It also announces features that every peer has, because the previous
-/// release uses a feature only if it is announced. This release does not read these fields.
-#[derive(Serialize)]
-struct SentHello<'a> {
-    #[serde(flatten)]
-    hello: &'a Hello,
-    level: u32,
-    hears_progress: bool,
-    deltas: bool,
-    patches: bool,
-    callbacks: bool,
-    findings: bool,
 }
 
 /// The maximum length of a boot identifier, in bytes.
@@ -278,16 +264,7 @@ impl Hello {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let sent = SentHello {
-            hello: self,
-            level: 4,
-            hears_progress: true,
-            deltas: true,
-            patches: true,
-            callbacks: true,
-            findings: true,
-        };
-        serde_json::to_vec(&sent).expect("a hello always serializes")
+        serde_json::to_vec(self).expect("a hello always serializes")
     }
 
     /// Returns the range of protocol versions that the sender supports.

@@ -16,8 +16,8 @@
 //! an older master has changed them. `holders` is then outdated, and `OlderRecords::migrate`
 //! rebuilds it from the other two.
 //!
-//! The previous release reads the records in the same way. So `write` must store all three, or that
-//! release would rebuild `holders` from outdated records, and forget which nodes to fence.
+//! `read` trusts `holders` if the other two are both absent. The previous release would forget which
+//! nodes to fence in that case, so `write` must still store all three.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,9 +44,12 @@ const NOT_UNDONE: &str = "not_undone";
 /// One of the records `holders`, `fence` and `not_undone` cannot be decoded.
 pub fn read(document: &Document) -> Result<HolderRecord, String> {
     let record: HolderRecord = named(document, HOLDERS)?.unwrap_or_default();
-    let older = OlderRecords {
-        fence: named(document, FENCE)?.unwrap_or_default(),
-        not_undone: named(document, NOT_UNDONE)?.unwrap_or_default(),
+    let older = match (named(document, FENCE)?, named(document, NOT_UNDONE)?) {
+        (None, None) => return Ok(record),
+        (fence, not_undone) => OlderRecords {
+            fence: fence.unwrap_or_default(),
+            not_undone: not_undone.unwrap_or_default(),
+        },
     };
 
     if older == OlderRecords::of(&record) {

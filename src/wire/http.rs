@@ -195,7 +195,7 @@ pub fn head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpError
 /// Whether `bytes` could be the start of a request method. One empty line (CRLF) before the method
 /// is ignored (RFC 9112, 2.2). A lone CR is accepted too, because its LF may not have arrived yet.
 fn may_start_with_method(bytes: &[u8]) -> bool {
-    let line = bytes.strip_prefix(b"\r\n").unwrap_or(bytes);
+    let line = bytes.trim_prefix(b"\r\n");
     bytes == b"\r" || line.first().is_none_or(u8::is_ascii_uppercase)
 }
 

@@ -7,11 +7,11 @@
 
 use std::fmt;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hmac;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::{Hash, NodeId};
 use quorate_settings::peer_list::PeerList;
-use ring::digest::{SHA256, digest};
-use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use crate::proof::SessionNumber;

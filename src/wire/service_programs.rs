@@ -65,7 +65,7 @@ impl ProgramSignal {
     /// Returns the signal with this name, which may be in any case and may begin with `SIG`.
     pub fn named(name: &str) -> Option<Self> {
         let name = name.to_ascii_uppercase();
-        let name = name.strip_prefix("SIG").unwrap_or(&name);
+        let name = name.trim_prefix("SIG");
         Self::ALL.into_iter().find(|signal| signal.name() == name)
     }
 

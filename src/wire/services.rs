@@ -142,9 +142,6 @@ pub enum RunnerOrder {
     SendText { number: u64, name: String },
     /// Orders the runner to list or signal the programs of a service, unless it reads the order after
     /// `expires`. The runner answers with a `RunnerMessage::Programs` that has the same `number`.
-    ///
-    /// A runner of the previous release would disconnect on receiving this order. So the daemon
-    /// sends it only to a runner that has reported [`RunnerReport::can_signal`].
     Programs { number: u64, query: ProgramQuery, expires: MomentReport },
 }
 

@@ -15,10 +15,10 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64ct::{Base64UrlUnpadded, Encoding};
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::{ClusterId, NodeId, Pin};
-use ring::digest::{SHA256, digest};
 
 /// Prefix of every token of this version. It has no characters that a shell would interpret, or
 /// that would stop a double click from selecting the whole token.

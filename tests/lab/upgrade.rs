@@ -9,12 +9,10 @@ mod too_old;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_wire::services::ServiceState;
-
 use crate::lab::support::previous_release::{self, PREVIOUS};
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
-use crate::support::command::{QUORATE, Running, run};
+use crate::support::command::{QUORATE, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -179,7 +177,7 @@ fn a_voter_of_the_previous_build_passes_an_incident_on_to_the_next_master() {
 }
 
 #[test]
-fn a_signal_through_an_older_master_or_daemon_fails_with_the_advice_to_upgrade() {
+fn a_signal_reaches_a_program_on_a_master_of_the_previous_release() {
     let Some(older) = older_build() else { return };
     let mut scene = ServiceCluster::of(founded_with_older(&older, &["alpha", "bravo"], "never"));
     (0..3).for_each(|index| scene.define(index, "web", "run: {command: [STEP, a, stay]}"));
@@ -189,32 +187,8 @@ fn a_signal_through_an_older_master_or_daemon_fails_with_the_advice_to_upgrade()
     scene
         .until(2, "web runs on alpha", |web| is_ready(web) && web.node.as_deref() == Some("alpha"));
 
-    let signal = ["service", "signal", "web", "HUP"];
-    scene.node(2).ask(&signal).refused(1, &["alpha, runs an earlier release", "upgrade it"]);
-    let socket = format!("QUORATE_SOCKET={}", scene.node(0).socket().display());
-    run(&[], [["env", &socket, QUORATE].as_slice(), &signal].concat())
-        .refused(1, &["the daemon runs an older release"]);
-}
-
-#[test]
-fn a_signal_is_not_passed_to_an_older_service_runner() {
-    let Some(older) = older_build() else { return };
-    let mut scene = ServiceCluster::new();
-    scene.cluster.start();
-    scene.cluster.await_settled();
-    scene.cluster.hand_to("alpha");
-    let alpha = scene.node(0);
-
-    let mut line = alpha.line(&["service-runner"]);
-    line[0] = older.into();
-    let state = line.iter().position(|word| word == "--state-dir").unwrap() + 1;
-    line[state] = scene.file("runner").into();
-    scene.define(0, "web", "run: {command: [STEP, a, stay]}");
-    let _runner = Running::start(&[], line, fs::File::create(scene.file("log")).unwrap());
-    scene.until(0, "web runs", |web| web.state == ServiceState::Running);
-
-    let refusal = ["the service runner is of an earlier release"];
-    alpha.ask(&["service", "signal", "web", "HUP"]).refused(1, &refusal);
+    scene.node(2).ask(&["service", "signal", "web", "USR1"]).printed();
+    eventually("alpha has sent the signal", || scene.node(0).log().find("sent SIGUSR1"));
 }
 
 #[test]

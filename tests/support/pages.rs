@@ -57,7 +57,7 @@ pub(crate) fn pieces(text: &str) -> Vec<Piece<'_>> {
         let line_start = offset;
         offset += line.len();
         let line = line.trim_end();
-        let html_comment = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
+        let html_comment = line.strip_circumfix("<!-- ", " -->");
         let fence = line.trim_start().strip_prefix("```");
 
         // An indented line is code, unless it continues a paragraph or is a fence.

@@ -28,7 +28,7 @@ fn parse_row(line: &str) -> Option<(Vec<String>, String)> {
     let (request, description) = line.strip_prefix("| `")?.split_once("` | ")?;
     let definition = description.split('`').nth(1)?.to_owned();
 
-    let request = request.strip_prefix("quorate ").unwrap_or(request);
+    let request = request.trim_prefix("quorate ");
     let words = request.split(' ').filter(|word| !["--json", "…"].contains(word));
     Some((regular(&words.collect::<Vec<_>>()), definition))
 }

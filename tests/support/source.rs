@@ -80,7 +80,7 @@ pub(crate) fn strings_of(text: &str) -> Vec<String> {
         let skipped = skipped_bytes(rest).max(first.len_utf8());
         if first == '"' {
             let inside = &rest[1..skipped];
-            strings.push(unfolded(inside.strip_suffix('"').unwrap_or(inside)));
+            strings.push(unfolded(inside.trim_suffix('"')));
         }
         rest = rest.get(skipped..).unwrap_or_default();
     }

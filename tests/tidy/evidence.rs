@@ -71,7 +71,7 @@ impl Row {
     /// Parses a table row such as `| F01 | fault | required behaviour | evidence |`, in which
     /// semicolons separate the entries of the last cell. Returns `None` for any other line.
     fn parse(line: &str) -> Option<Self> {
-        let cells: Vec<&str> = line.strip_prefix("| ")?.strip_suffix('|')?.split(" | ").collect();
+        let cells: Vec<&str> = line.strip_circumfix("| ", '|')?.split(" | ").collect();
         let id = cells[0];
         if !is_id(id) {
             return None;

@@ -25,8 +25,7 @@ fn the_table_in_lib_rs_lists_every_crate_and_its_dependencies() {
     let table = crate_table();
 
     let sources = program_files("src");
-    let crates =
-        sources.iter().filter_map(|it| it.path.strip_prefix("src/")?.strip_suffix("/lib.rs"));
+    let crates = sources.iter().filter_map(|it| it.path.strip_circumfix("src/", "/lib.rs"));
     let crates: BTreeSet<_> = crates.collect();
     assert_eq!(table.keys().map(String::as_str).collect::<BTreeSet<_>>(), crates);
 
@@ -245,7 +244,7 @@ fn parse_use_tree<'a>(base: &str, text: &'a str, found: &mut Vec<String>) -> &'a
     if let Some(mut rest) = text.strip_prefix('{') {
         while !rest.trim_start().starts_with('}') && !rest.trim_start().is_empty() {
             rest = parse_use_tree(base, rest, found).trim_start();
-            rest = rest.strip_prefix(',').unwrap_or(rest);
+            rest = rest.trim_prefix(',');
         }
         return rest.trim_start().strip_prefix('}').unwrap_or_default();
     }

@@ -91,7 +91,7 @@ fn matches_template(template: &[String], quoted: &str) -> bool {
 
     // Find the fixed parts in order. The placeholders match any text between them.
     let is_cut = quoted.ends_with('…');
-    let mut rest = quoted.strip_suffix('…').unwrap_or(quoted);
+    let mut rest = quoted.trim_suffix('…');
     let mut matched_letters = 0;
     for part in template {
         match rest.split_once(part.as_str()) {

@@ -71,7 +71,7 @@ use schedule::{BeatTimes, due_after};
 
 /// The minimum time between two beats that are written to the replicated record. A beat that
 /// changes the check's state is written regardless.
-const RECORD_INTERVAL: Duration = Duration::from_secs(600);
+const RECORD_INTERVAL: Duration = Duration::from_mins(10);
 /// The maximum number of a job's start reports and log lines that are written to the replicated
 /// record within one `RECORD_INTERVAL`.
 const PROGRESS_MAX: u8 = 10;

@@ -21,7 +21,7 @@ use crate::time::Now;
 
 /// How long a dependency's outage counts as known to the operators even though no alert has been
 /// delivered. The alert may still be on its way during this time.
-const DEPENDENCY_ALERT_WITHIN: Duration = Duration::from_secs(60);
+const DEPENDENCY_ALERT_WITHIN: Duration = Duration::from_mins(1);
 
 /// Returns whether the outage of a dependency suppresses the alert about `subject` (M5, R255). That
 /// requires both of the following:

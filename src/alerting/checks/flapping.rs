@@ -23,10 +23,10 @@ const INTERVALS: u32 = 10;
 /// flapping. This applies even if its earlier outages were very short.
 const HOLD_MIN: Duration = Duration::from_secs(30);
 /// The minimum length of the window in which state changes are counted.
-const WINDOW_MIN: Duration = Duration::from_secs(1800);
+const WINDOW_MIN: Duration = Duration::from_mins(30);
 /// The maximum length of the window in which state changes are counted. Without this limit, a
 /// nightly job that fails twice a week would count as flapping.
-const WINDOW_MAX: Duration = Duration::from_secs(3600);
+const WINDOW_MAX: Duration = Duration::from_hours(1);
 
 /// Appends `now` to the times at which an outage or warning began or ended, and drops the entries
 /// that are no longer needed.

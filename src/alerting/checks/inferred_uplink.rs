@@ -32,7 +32,7 @@ use crate::time::Now;
 
 /// How long an outage may be left out of the uptime while the evidence is incomplete. In this time,
 /// a second site fails at the default interval, and the contacts are tried.
-const DOUBT_MAX: Duration = Duration::from_secs(120);
+const DOUBT_MAX: Duration = Duration::from_mins(2);
 
 const REASON: &str = "the nodes probably had no internet connection";
 /// The number of failed checks that the reason of the incident names.

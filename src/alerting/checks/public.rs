@@ -15,7 +15,7 @@ use crate::config::MonitorConfig;
 use crate::record::{Announcement, CheckState, Incident, OPEN_MAX, Record, Subject};
 
 /// How long a feed names a check that its page has lost. Feed readers poll more often.
-const CLOSED_FOR: Duration = Duration::from_secs(86_400);
+const CLOSED_FOR: Duration = Duration::from_hours(24);
 
 /// Updates both records, after the checks have been evaluated.
 pub(crate) fn update(

@@ -29,7 +29,7 @@ use crate::record::{BacklogPlan, CheckState, Incident, Record, Subject, SubjectS
 /// How long other alerts are held back at the start and at the end of an uplink outage. At the
 /// start, all voters need time to try to reach a contact. At the end, the nodes need time to probe
 /// again.
-pub(super) const SETTLING: Duration = Duration::from_secs(60);
+pub(super) const SETTLING: Duration = Duration::from_mins(1);
 
 /// Returns the checks whose failure is explained by an uplink outage. Their uptime is not reduced.
 pub fn checks_behind(record: &Record, config: &MonitorConfig) -> BTreeSet<Name> {

@@ -31,13 +31,13 @@ const ISOLATION_CHECKS_MIN: usize = 2;
 
 /// A node may see a target down and then become unable to vote. This is the longest time for which
 /// that node delays the end of the outage. It is long enough for a reboot.
-pub(crate) const MISSING_FOR: Duration = Duration::from_secs(600);
+pub(crate) const MISSING_FOR: Duration = Duration::from_mins(10);
 
 /// The maximum time for which a failure waits for the check's dependencies to be probed (R255).
-const DEPENDENCIES_WITHIN: Duration = Duration::from_secs(120);
+const DEPENDENCIES_WITHIN: Duration = Duration::from_mins(2);
 
 /// How long a machine may take after its boot to start its other programs (M33).
-pub(crate) const BOOTING_FOR: Duration = Duration::from_secs(120);
+pub(crate) const BOOTING_FOR: Duration = Duration::from_mins(2);
 
 /// The result of a vote on whether a target is up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -33,10 +33,10 @@ use crate::record::{CheckState, Record, Subject, SubjectState};
 use crate::time::Now;
 
 /// How long a check must stay `partly`, or a node isolated, to cause a warning (M34).
-pub const PARTLY_FOR: Duration = Duration::from_secs(600);
+pub const PARTLY_FOR: Duration = Duration::from_mins(10);
 /// When one check gets a partial warning, so do those that would get it within this time. A node's
 /// bad route then causes one message, although its probes noticed it one after another.
-const TOGETHER_WITHIN: Duration = Duration::from_secs(120);
+const TOGETHER_WITHIN: Duration = Duration::from_mins(2);
 
 /// For each subject, the last time at which this master raised or cleared its warning, or
 /// suppressed the warning because a dependency was down.

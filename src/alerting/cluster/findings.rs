@@ -32,7 +32,7 @@ const ABSENCE_MIN: Duration = Duration::from_secs(6);
 /// has just started or reconnected needs some time to detect its problems again.
 const COMPLETE_AFTER: Duration = Duration::from_secs(30);
 /// How long the end of an incident waits for the reports of a voter that is not among its causes.
-const AWAITED_MAX: Duration = Duration::from_secs(300);
+const AWAITED_MAX: Duration = Duration::from_mins(5);
 /// How long a finding must be absent before its accumulated time is discarded.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 /// How long findings about a voter are ignored after it becomes reachable again. Such findings may

@@ -19,13 +19,13 @@ use crate::record::{Incident, Record, Subject, SubjectState};
 /// The maximum time for which flap detection and the hourly limit on alerts may together delay the
 /// alert about an outage. R255 allows a total delay of five minutes. The remaining two are reserved
 /// for waiting on dependencies and on the uplink.
-pub(crate) const HOLD_MAX: Duration = Duration::from_secs(180);
+pub(crate) const HOLD_MAX: Duration = Duration::from_mins(3);
 /// The maximum number of outages per subject and hour that are reported individually to a contact.
 /// The same limit applies separately to warnings.
 pub const HOURLY_INCIDENTS_MAX: usize = 5;
 /// The interval between summaries once the hourly limit has been reached.
-pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
-const HOUR: Duration = Duration::from_secs(3600);
+pub const SUMMARY_INTERVAL: Duration = Duration::from_mins(15);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// The key by which incidents are counted against the hourly limit. Warnings are counted separately
 /// from outages (M20).

@@ -13,13 +13,13 @@ use quorate_protocol::time::LocalTime;
 const CHECKS_MIN: usize = 3;
 /// Checks that fail within this period of each other may have a common cause, and can trigger an
 /// extra round of probes. This is also the minimum time between two such rounds.
-const WINDOW: Duration = Duration::from_secs(60);
+const WINDOW: Duration = Duration::from_mins(1);
 /// Checks with at most this interval get no extra probe, because their regular probe comes soon
 /// enough.
 const SHORT_INTERVAL: Duration = Duration::from_secs(30);
 /// Checks with a longer interval than this get no extra probe. Such an interval was probably chosen
 /// to limit the load on the target.
-const LONG_INTERVAL: Duration = Duration::from_secs(900);
+const LONG_INTERVAL: Duration = Duration::from_mins(15);
 
 /// Tracks the checks that have recently gone down.
 #[derive(Clone, Debug, Default)]

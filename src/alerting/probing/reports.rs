@@ -27,7 +27,7 @@ pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
 const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
 /// The same for a node that connects to the target, but gets no response or a wrong one. A proxy
 /// fails in this way for as long as the program behind it takes to restart.
-pub(crate) const UNSERVED_AFTER: Duration = Duration::from_secs(120);
+pub(crate) const UNSERVED_AFTER: Duration = Duration::from_mins(2);
 /// How many interruptions of each node's batches are remembered.
 const CUTS_KEPT: usize = 16;
 

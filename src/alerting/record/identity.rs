@@ -33,12 +33,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{CHECKS_MAX, CheckMode, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{CheckState, Incident, Record, Subject, is_default};
+use crate::record::{CheckState, Incident, Record, Subject};
 
 use detection::find_renames;
 
 /// How long a removed check can return and keep its history.
-pub(crate) const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
+pub(crate) const RETURNS_WITHIN: Duration = Duration::from_hours(30 * 24);
 
 /// The properties, other than the name, that identify a check or contact in cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,8 +46,8 @@ pub struct Definition {
     /// A hash of the entry's settings. It excludes settings that refer to other entries, and
     /// settings that only affect how the entry is displayed.
     pub fingerprint: u32,
-    /// A hash of a check's kind, group and whole target. It is the same for all contacts.
-    pub target: u32,
+    /// A hash of a check's kind, group and whole target. A contact has none.
+    pub target: Option<u32>,
     /// The previous name of the entry, if cluster.yaml gives one in the key `was`.
     pub was: Option<Name>,
 }
@@ -78,8 +78,8 @@ impl<T> Default for ByEntry<T> {
 #[serde(default)]
 pub struct EntryIdentity {
     fingerprint: u32,
-    #[serde(skip_serializing_if = "is_default")]
-    target: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target: Option<u32>,
     /// The entry's previous name, from its `was` key in cluster.yaml. That rename has already been
     /// applied to the record.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -280,7 +280,12 @@ impl Record {
 
         // The remaining identities belong to the checks that this edit has removed.
         self.removed.extend(previous.into_iter().filter_map(|(name, it)| {
-            Some(RemovedCheck { name, target: it.target, history: it.history?, removed: now })
+            Some(RemovedCheck {
+                name,
+                target: it.target.unwrap_or_default(),
+                history: it.history?,
+                removed: now,
+            })
         }));
         added
     }
@@ -375,7 +380,8 @@ impl Record {
             let Some(identity) = self.identities.checks.get_mut(name) else { continue };
             let returned = self.removed.iter().rposition(|it| {
                 it.name == *name
-                    && (it.target == identity.target || !keeps(MonitorRule::HistoryNeedsTarget))
+                    && (Some(it.target) == identity.target
+                        || !keeps(MonitorRule::HistoryNeedsTarget))
                     && keeps(MonitorRule::HistoryReturns)
             });
             identity.history = Some(match returned {

@@ -139,7 +139,8 @@ impl SubjectState {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reach {
     /// The hash of the target, from [`crate::config::CheckPolicy::target`]. The previous release
-    /// cannot parse a record without this field.
+    /// cannot parse a record without this field, so it is still written.
+    #[serde(default)]
     pub target: u32,
     pub nodes: Arc<[Name]>,
 }

@@ -228,5 +228,5 @@ impl From<String> for Subject {
 
 /// Returns the name from `stored` if it has the form `"{prefix}{name} "`, with a trailing space.
 fn name_after(prefix: &str, stored: &str) -> Option<Name> {
-    stored.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from)
+    stored.strip_circumfix(prefix, ' ').map(Name::from)
 }

@@ -67,7 +67,7 @@ const OVERTAKE_AFTER: Duration = Duration::from_secs(5);
 pub const MESSAGES_MAX: usize = 8;
 /// How long a voter that has failed to reach a contact remains the last choice for sending to that
 /// contact.
-const UNABLE_FOR: Duration = Duration::from_secs(3600);
+const UNABLE_FOR: Duration = Duration::from_hours(1);
 
 /// The index of the master in `Dispatcher::senders`.
 const MASTER: usize = 0;

@@ -63,10 +63,10 @@ use pauses::{FailedRound, NextTry, Relevance, backoff};
 use revival::note_success;
 pub(crate) use revival::{note_test, retry_now, retry_unreachable};
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// How long a failing notice is retried before it is given up (N3).
-pub(crate) const RETRY_FOR: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const RETRY_FOR: Duration = Duration::from_hours(24);
 
 /// The number of failed rounds after which a message is split into smaller messages (N10).
 pub(crate) const TOGETHER_FOR: u32 = 3;

@@ -17,7 +17,7 @@ use crate::record::{AttemptId, Incident, NoticeKind, REASON_OMITTED, Record};
 
 /// How long a reason counts as current. A contact's `after` option or a silence can delay an alert
 /// beyond this.
-const CURRENT_FOR: Duration = Duration::from_secs(60);
+const CURRENT_FOR: Duration = Duration::from_mins(1);
 
 /// Returns the numbers of the incidents whose reason may be outdated, and is about to be sent by an
 /// attempt that is not among the `earlier` ones.

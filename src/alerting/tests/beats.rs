@@ -64,7 +64,7 @@ fn scheduled_with_grace(every_s: u64, grace_s: u64) -> World {
             calendar,
         }));
 
-        job.beat.run_max = Duration::from_secs(300);
+        job.beat.run_max = Duration::from_mins(5);
         job.beat.is_run_max_stated = true;
     })
 }
@@ -268,7 +268,7 @@ fn the_result_of_a_long_cluster_job_does_not_count_for_the_next_scheduled_run() 
         world.run_for(240 - world.second);
 
         let mut jobs = JobRecord::default();
-        let slot = Slot::containing(true_time(240), Duration::from_secs(60));
+        let slot = Slot::containing(true_time(240), Duration::from_mins(1));
         let claim = Claim { job: check_name(0), slot, repeats: false, first_pass: None };
         jobs.claim(&claim, (1, 0), &"n0".into(), true_time(240));
         world.report_jobs(&jobs);
@@ -287,7 +287,7 @@ fn with_two_skipped_runs() -> (World, JobRecord) {
     let mut jobs = JobRecord::default();
     for second in [120, 240, 360] {
         world.run_for(second - world.second);
-        let slot = Slot::containing(true_time(second), Duration::from_secs(60));
+        let slot = Slot::containing(true_time(second), Duration::from_mins(1));
         let claim = Claim { job: check_name(0), slot, repeats: false, first_pass: None };
         jobs.claim(&claim, (1, second), &"n0".into(), true_time(second));
         world.report_jobs(&jobs);
@@ -482,7 +482,7 @@ fn a_running_job_is_not_late_but_starts_and_logs_do_not_count_as_results() {
 #[test]
 fn a_job_times_out_an_hour_after_its_first_start_by_default() {
     shows(&[MonitorRule::RunningIsNotLate, MonitorRule::FirstStartCounts], || {
-        let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_secs(600)));
+        let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_mins(10)));
         world.beat();
 
         for second in [100, 500, 3690] {
@@ -499,7 +499,7 @@ fn a_late_job_recovers_on_a_heartbeat_but_not_when_its_period_is_extended() {
     let mut world = periodic(60);
     world.assert_state_at(100, CheckState::Down);
 
-    world.edit(|config| check(config, 0).mode = CheckMode::Beat(Duration::from_secs(600)));
+    world.edit(|config| check(config, 0).mode = CheckMode::Beat(Duration::from_mins(10)));
     world.assert_state_at(120, CheckState::Down);
 
     world.beat();
@@ -621,7 +621,7 @@ fn a_late_job_with_a_failed_dependency_stays_unreachable_across_a_failover() {
     shows(&[MonitorRule::AssumedBeatIsUnknown], || {
         let mut config = config(3, 2, 1);
         let job = check(&mut config, 0);
-        job.mode = CheckMode::Beat(Duration::from_secs(60));
+        job.mode = CheckMode::Beat(Duration::from_mins(1));
         job.nodes = [].into();
         job.needs = [check_name(1)].into();
 

@@ -4,6 +4,7 @@
 //! notices that the first contact has received. `shows(rules, scene)` runs `scene`, and also
 //! asserts that it fails if any one of `rules` is disabled.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::{NOTHING, check, settled, shows};
@@ -15,7 +16,7 @@ use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::record::CheckState;
 use crate::tests::sim::world::{World, check_name, config, node_name, true_time};
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// M31
 #[test]
@@ -438,7 +439,7 @@ fn the_time_in_which_a_name_does_not_resolve_never_counts_against_the_host() {
         world.run_for(60);
         world.targets[0].hidden_from.clear();
         world.run_for(60);
-        assert!(matches!(&world.committed.incidents[..], [only] if only.is_partial));
+        assert_matches!(&world.committed.incidents[..], [only] if only.is_partial);
     });
 }
 

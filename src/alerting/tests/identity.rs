@@ -1,6 +1,7 @@
 //! Tests of what checks and contacts keep when cluster.yaml is edited, and of which ended incidents
 //! are retained (M16-M18).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ fn a_renamed_check_keeps_its_incident_acknowledgement_silence_and_note() {
 
         let record = &world.committed;
         let name = Some(world.check(0));
-        assert!(matches!(&record.incidents[..], [Incident { acknowledged: Some(_), .. }]));
+        assert_matches!(&record.incidents[..], [Incident { acknowledged: Some(_), .. }]);
         assert_eq!([&record.silences[0].check, &record.notes[0].check], [&name; 2]);
 
         world.up_for(0, 100);
@@ -79,7 +80,7 @@ fn a_renamed_contact_receives_the_recovery_but_no_second_alert() {
 #[test]
 fn a_renamed_job_keeps_its_last_beat() {
     let mut config = config(0, 1, 1);
-    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_secs(60));
+    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_mins(1));
     let mut world = settled(3, config);
 
     for _ in 0..4 {
@@ -123,7 +124,7 @@ fn definitions(revision: &str) -> BTreeMap<Name, Definition> {
         let fields: Vec<_> = entry.split(' ').collect();
         let fingerprint = fields[1].parse().unwrap();
         let was = fields.get(2).map(|it| (*it).into());
-        (fields[0].into(), Definition { fingerprint, target: fingerprint, was })
+        (fields[0].into(), Definition { fingerprint, target: Some(fingerprint), was })
     });
     entries.collect()
 }
@@ -203,7 +204,7 @@ fn a_check_that_switches_to_heartbeats_waits_a_full_period_for_the_first_one() {
         let mut world = settled(3, config(3, 1, 1));
         world.run_for(100);
 
-        world.change_check(0, Some(Duration::from_secs(60)));
+        world.change_check(0, Some(Duration::from_mins(1)));
         world.run_for(55);
         assert_eq!(world.notices_for(0), NOTHING);
         world.run_for(15);

@@ -1,6 +1,7 @@
 //! Tests of the job record at its limits, and of the incidents that are derived from it
 //! (R125-R130).
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,7 @@ fn minute(number: u64) -> WallTime {
 
 /// Returns a request to run `job` in the one-minute slot that begins at minute `number`.
 fn claim(job: &str, number: u64) -> Claim {
-    let slot = Slot::containing(minute(number), Duration::from_secs(60));
+    let slot = Slot::containing(minute(number), Duration::from_mins(1));
     Claim { job: job.into(), slot, repeats: false, first_pass: None }
 }
 
@@ -79,8 +80,7 @@ fn when_the_clock_is_set_back_only_jobs_that_run_at_least_hourly_run_again() {
 fn a_slot_with_a_different_length_is_closed_if_it_overlaps_a_recorded_run() {
     let mut record = JobRecord::default();
     run(&mut record, &claim("a", 5), Some(0));
-    let hour =
-        |at| Claim { slot: Slot::containing(at, Duration::from_secs(3600)), ..claim("a", 0) };
+    let hour = |at| Claim { slot: Slot::containing(at, Duration::from_hours(1)), ..claim("a", 0) };
     assert_eq!(record.state_of(&hour(minute(30)), minute(30)), SlotState::Closed);
     assert_eq!(record.state_of(&hour(minute(60)), minute(60)), SlotState::Open);
 }
@@ -102,7 +102,7 @@ fn a_few_runs_dated_in_the_future_do_not_block_a_job_but_many_are_reported() {
     // The record tolerates only a few runs that are dated in the future. With 20 of them, the job
     // is blocked.
     (3..20).for_each(|at| run(&mut record, &claim("a", 900 * DAY + at), Some(0)));
-    assert!(matches!(record.state_of(&claim("a", 31), minute(31)), SlotState::Behind(_)));
+    assert_matches!(record.state_of(&claim("a", 31), minute(31)), SlotState::Behind(_));
 
     // Removing the job from the record unblocks it.
     record.forget("a").unwrap();

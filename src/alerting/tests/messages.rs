@@ -72,7 +72,7 @@ fn a_handover_of_mastership_at_any_moment_causes_no_duplicate_alert() {
 #[test]
 fn a_master_whose_clock_was_ahead_delays_no_message() {
     let mut config = config(3, 1, 1);
-    contact(&mut config, 0).after = Duration::from_secs(60);
+    contact(&mut config, 0).after = Duration::from_mins(1);
     let mut world = settled(3, config);
 
     world.machines[0].clock_ahead = 86_400_000;

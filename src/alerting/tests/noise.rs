@@ -92,7 +92,7 @@ fn the_warnings_of_a_check_do_not_delay_its_outage() {
 fn the_reminders_of_many_incidents_share_a_message() {
     shows(&[MonitorRule::RemindersTogether], || {
         let mut world = with_phone(10);
-        contact(&mut world.config, 0).repeat = Some(Duration::from_secs(300));
+        contact(&mut world.config, 0).repeat = Some(Duration::from_mins(5));
         (0..10).for_each(|target| world.down_for(target, 20));
         world.run_for(800);
 
@@ -139,7 +139,7 @@ fn after_three_outages(mut world: World) -> World {
 fn a_flapping_check_is_not_escalated_while_up_and_its_downtime_ends_at_the_recovery() {
     shows(&[MonitorRule::QuietFlapping], || {
         let mut world = with_phone(1);
-        contact(&mut world.config, 0).after = Duration::from_secs(60);
+        contact(&mut world.config, 0).after = Duration::from_mins(1);
         let mut world = after_three_outages(world);
 
         // The third incident reports the flapping. Its downtime is the 20 s of the last outage,
@@ -300,7 +300,7 @@ fn flapping_does_not_end_while_a_dependency_is_down() {
 fn the_flapping_of_a_job_does_not_end_while_a_dependency_is_down() {
     let mut config = config(1, 2, 1);
     let job = check(&mut config, 1);
-    job.mode = CheckMode::Beat(Duration::from_secs(60));
+    job.mode = CheckMode::Beat(Duration::from_mins(1));
     job.nodes = [].into();
     job.needs = vec![check_name(0)];
     let mut world = settled(1, config);
@@ -373,7 +373,7 @@ fn pausing_a_check_that_flapped_and_stayed_down_is_not_reported_as_a_recovery() 
 fn flapping_delays_an_alert_by_at_most_three_minutes_for_any_probe_interval() {
     shows(&[MonitorRule::FlappingIsBounded], || {
         let mut config = config(1, 1, 1);
-        check(&mut config, 0).every = Duration::from_secs(60);
+        check(&mut config, 0).every = Duration::from_mins(1);
         let mut world = settled(1, config);
 
         for _ in 0..2 {

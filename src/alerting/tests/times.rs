@@ -18,7 +18,7 @@ const MONTH_MS: i64 = 30 * 86_400_000;
 fn with_job(nodes: usize) -> World {
     let mut config = config(nodes, 2, 1);
     let job = check(&mut config, 1);
-    job.mode = CheckMode::Beat(Duration::from_secs(86_400));
+    job.mode = CheckMode::Beat(Duration::from_hours(24));
     job.nodes = [].into();
 
     let mut world = settled(nodes, config);

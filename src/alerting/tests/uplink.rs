@@ -118,7 +118,7 @@ fn an_uplink_failure_too_brief_to_count_as_an_outage_causes_no_alert() {
 fn a_failure_reported_by_a_job_is_not_suppressed_by_an_uplink_outage() {
     let mut config = config(3, 2, 1);
     let job = check(&mut config, 1);
-    job.mode = CheckMode::Beat(Duration::from_secs(600));
+    job.mode = CheckMode::Beat(Duration::from_mins(10));
     job.nodes = [].into();
     let mut world = with_uplink(config);
 

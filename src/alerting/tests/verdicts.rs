@@ -75,7 +75,7 @@ fn no_alert_is_sent_if_only_one_of_three_nodes_can_probe() {
 fn nodes_that_are_cut_off_do_not_outvote_the_others() {
     shows(&[MonitorRule::SilentNode], || {
         let mut config = config(5, 1, 1);
-        check(&mut config, 0).every = Duration::from_secs(60);
+        check(&mut config, 0).every = Duration::from_mins(1);
         let mut world = settled(5, config);
 
         world.machines[3..].iter_mut().for_each(|machine| machine.is_cut_off = true);
@@ -410,7 +410,7 @@ fn a_new_master_ends_the_incident_of_its_predecessor() {
 fn nodes_that_have_not_probed_since_a_decision_do_not_reverse_it() {
     shows(&[MonitorRule::FreshReports], || {
         let mut config = config(3, 1, 1);
-        check(&mut config, 0).every = Duration::from_secs(86_400);
+        check(&mut config, 0).every = Duration::from_hours(24);
         let mut world = settled(4, config);
         world.elect(3);
         // Wait until every node has compared its first result with the verdict.
@@ -436,7 +436,7 @@ fn nodes_that_have_not_probed_since_a_decision_do_not_reverse_it() {
 #[test]
 fn a_late_beat_opens_an_incident_and_frequent_beats_cause_no_commits() {
     let mut config = config(0, 1, 1);
-    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_secs(60));
+    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_mins(1));
     let beat = |world: &mut World, failure: Option<&str>| {
         let failure = failure.map(str::to_owned);
         world.command(MonitorCommand::Beat { check: check_name(0), failure });
@@ -470,7 +470,7 @@ fn a_late_beat_opens_an_incident_and_frequent_beats_cause_no_commits() {
 #[test]
 fn a_job_that_never_runs_opens_an_incident() {
     let mut config = config(0, 1, 1);
-    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_secs(60));
+    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_mins(1));
     let mut world = settled(3, config);
     assert_eq!(world.state(0), CheckState::Unknown);
     world.run_for(200);

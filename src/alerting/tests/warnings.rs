@@ -184,8 +184,8 @@ fn a_target_that_alternates_between_slow_and_failing_is_not_up() {
 fn a_warning_is_neither_repeated_nor_escalated_during_an_outage() {
     shows(&[MonitorRule::QuietWarning], || {
         let mut config = config(3, 1, 2);
-        contact(&mut config, 0).repeat = Some(Duration::from_secs(60));
-        contact(&mut config, 1).after = Duration::from_secs(60);
+        contact(&mut config, 0).repeat = Some(Duration::from_mins(1));
+        contact(&mut config, 1).after = Duration::from_mins(1);
         let mut world = settled(3, config);
 
         world.warns_for(0, 40);

@@ -28,7 +28,7 @@ use crate::tests::sim::world::check_name;
 /// a lost voter, so that tests can tell them apart.
 fn config(nodes: usize, checks: usize) -> MonitorConfig {
     let mut config = watching::config(nodes, checks);
-    config.watch.quorum = Some(Duration::from_secs(120));
+    config.watch.quorum = Some(Duration::from_mins(2));
     config
 }
 
@@ -164,7 +164,7 @@ fn a_finding_about_a_lost_voter_is_reported_only_if_it_remains_after_its_return(
 fn a_finding_with_its_own_delay_is_not_reported_before_that_delay_expires() {
     let mut world = settled(config(3, 0));
     world.watchers[2].findings = finding(Subject::Finding("outdated on n2".into()));
-    world.watchers[2].findings[0].delay_min = std::time::Duration::from_secs(600);
+    world.watchers[2].findings[0].delay_min = std::time::Duration::from_mins(10);
     assert_eq!(world.notices_during(590), NOTHING);
     assert_eq!(world.notices_during(30), ["finding outdated on n2 down"]);
 }
@@ -473,7 +473,7 @@ fn a_service_that_keeps_crashing_recovers_only_when_it_has_run_for_a_while() {
     // The recorded end of the incident is when the service last started, not when the recovery
     // notice was sent.
     let incident = &world.received_notices[1].incident;
-    assert_eq!(incident.ended.unwrap().since(incident.since), Duration::from_secs(120));
+    assert_eq!(incident.ended.unwrap().since(incident.since), Duration::from_mins(2));
 }
 
 /// R278
@@ -843,7 +843,7 @@ fn standby_and_silences_suppress_the_alert_about_a_lost_voter() {
 fn a_voter_alert_is_not_repeated_once_acknowledged_and_is_withdrawn_once_disabled() {
     shows(&[MonitorRule::Acknowledgement], || {
         let mut config = config(3, 0);
-        contact(&mut config, 0).repeat = Some(Duration::from_secs(60));
+        contact(&mut config, 0).repeat = Some(Duration::from_mins(1));
         let mut world = settled(config);
 
         world.crash(2);

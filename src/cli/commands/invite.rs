@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use quorate_client::client::{self, ANSWER_LIMIT};
 use quorate_protocol::membership::{ClusterConfig, MemberRole};
 use quorate_protocol::types::{NodeId, Pin};
@@ -21,7 +22,6 @@ use quorate_wire::proof::kept;
 use quorate_wire::services::ServiceReport;
 use quorate_wire::token::{InviteId, Token};
 use quorate_wire::words::EditVerdict;
-use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::{Control, Run};
@@ -33,7 +33,7 @@ use crate::edit::propose::{conclude, edited};
 use crate::terminal::console::{Console, Format, Outcome};
 
 /// The maximum validity period of an invitation: 30 days.
-const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const TTL_MAX: Duration = Duration::from_hours(30 * 24);
 
 pub(super) const INVITE: CommandSpec = CommandSpec {
     flags: &[
@@ -357,7 +357,7 @@ fn fingerprint(args: &mut Args) -> Result<Pin, UsageError> {
     };
 
     let word = word.to_string_lossy();
-    let digits = word.strip_prefix("SHA256:").unwrap_or(&word);
+    let digits = word.trim_prefix("SHA256:");
     Pin::from_hex(digits).ok_or_else(|| {
         let word = word.escape_debug();
         args.error(format!("`{word}` is not a key: use SHA256: and all 64 digits of 0-9 a-f"))

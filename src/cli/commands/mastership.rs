@@ -23,7 +23,7 @@ use crate::terminal::console::{Console, Format, Outcome};
 
 const WAIT: Flag = option("wait", "TIME", "how long to wait for the services (default 2m)");
 /// How long a handover command waits for the services on the new master, unless `--wait` is given.
-const SERVICES_WITHIN: Duration = Duration::from_secs(120);
+const SERVICES_WITHIN: Duration = Duration::from_mins(2);
 
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
     operand: Operand::Optional("NODE"),
@@ -127,7 +127,7 @@ pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
 };
 
 fn step_down(args: &mut Args) -> Parsed {
-    let hold_off = args.duration("for", Duration::from_secs(60))?;
+    let hold_off = args.duration("for", Duration::from_mins(1))?;
     let format = args.format();
     let limit = args.duration("wait", SERVICES_WITHIN)?;
 

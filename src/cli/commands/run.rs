@@ -7,6 +7,8 @@ use quorate_protocol::jobs;
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_run::options::{Containment, Ending, JobOptions, RunOptions, WaitLimit};
 use quorate_run::{print, run};
+use quorate_settings::duration;
+use quorate_settings::service::STOP_DEFAULT;
 use quorate_supervisor::{exec, run_supervisor};
 use quorate_wire::run_session::RunWhile;
 
@@ -16,16 +18,14 @@ use crate::command::{
     CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
 };
 
-/// The default of `--grace`, which is also the default `stop` of a service.
-const GRACE_OF_MASTER: Duration = Duration::from_secs(90);
 /// The default of `--grace` with `--while backup`.
 const GRACE_OF_BACKUP: Duration = Duration::from_secs(2);
 /// The default of `--wait` for a job: how long to wait before reporting the slot as missed.
-const WAIT_DEFAULT: Duration = Duration::from_secs(600);
+const WAIT_DEFAULT: Duration = Duration::from_mins(10);
 /// The shortest slot that `--per` accepts.
 const PER_MIN: Duration = Duration::from_secs(1);
 /// The longest slot that `--per` accepts.
-const PER_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+const PER_MAX: Duration = Duration::from_hours(366 * 24);
 
 pub(crate) const RUN: CommandSpec = CommandSpec {
     operand: Operand::Trailing("CMD"),
@@ -155,7 +155,7 @@ pub fn run_options(args: &mut Args) -> Result<RunOptions, UsageError> {
     let role =
         args.choice("while", &[("master", RunWhile::Master), ("backup", RunWhile::Backup)])?;
     let default_grace = match role {
-        RunWhile::Master => GRACE_OF_MASTER,
+        RunWhile::Master => duration::parse(STOP_DEFAULT).expect("the default is a duration"),
         RunWhile::Backup => GRACE_OF_BACKUP,
     };
     let grace = args.duration("grace", default_grace)?;
@@ -183,7 +183,7 @@ fn job_options(args: &mut Args) -> Result<Option<JobOptions>, UsageError> {
         return Err(args.error(format!("use either --once or --{flag}")));
     }
 
-    let per = args.duration("per", Duration::from_secs(60))?;
+    let per = args.duration("per", Duration::from_mins(1))?;
     if !(PER_MIN..=PER_MAX).contains(&per) || per.subsec_nanos() != 0 {
         return Err(args.error("--per takes whole seconds from 1s to 366d"));
     }

@@ -5,6 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_settings::address::is_loopback;
 use quorate_settings::service::Service;
 use quorate_settings::yaml::{self, YamlNode};
 use quorate_system::interfaces::is_link_local;
@@ -84,8 +85,6 @@ fn port_of(probe: &str, ip: IpAddr) -> Option<u16> {
         Some(_) | None => (authority, if scheme == "https" { 443 } else { 80 }),
     };
 
-    let is_own_ip = |host_ip: IpAddr| host_ip.is_loopback() || host_ip == ip;
-    let is_own_host =
-        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(is_own_ip);
+    let is_own_host = is_loopback(host) || host.trim_matches(['[', ']']).parse() == Ok(ip);
     is_own_host.then_some(port)
 }

@@ -26,7 +26,7 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 /// How long to wait for everything to stop after `maintenance on --stop`, in addition to the time
 /// for an election. The wait starts anew whenever the master reports that it is still stopping.
-const STOPPED_WITHIN: Duration = Duration::from_secs(60);
+const STOPPED_WITHIN: Duration = Duration::from_mins(1);
 
 /// Builds the YAML entry that puts `node` on standby. If `node` is `None`, the entry turns on
 /// cluster-wide maintenance instead.

@@ -22,7 +22,7 @@ use crate::terminal::console::{Console, Format, Outcome};
 
 /// Timeout for the master's decision on an edit. It is generous because a long lease may have to
 /// expire first.
-const DECISION_LIMIT: Duration = Duration::from_secs(120);
+const DECISION_LIMIT: Duration = Duration::from_mins(2);
 /// The default time for which an edit is retried after a temporary rejection, or after another edit
 /// was committed first.
 pub const DECIDED_WITHIN: Duration = Duration::from_secs(10);

@@ -15,6 +15,7 @@
 //! | 107 | the operation needs `--force` |
 //! | 124 | timeout |
 
+use std::assert_matches;
 use std::ffi::OsString;
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -176,7 +177,7 @@ fn a_request_to_an_unresponsive_daemon_times_out() {
     let _listener = UnixListener::bind(&socket.path).unwrap();
 
     let error = client::status(&socket, WAIT).unwrap_err();
-    assert!(matches!(error, ClientError::TimedOut(_)), "{error}");
+    assert_matches!(error, ClientError::TimedOut(_), "{error}");
 }
 
 #[test]
@@ -421,7 +422,7 @@ fn the_refusal_of_a_daemon_that_closes_the_connection_at_once_is_still_read() {
     drop(stream);
 
     let error = client.send(&Request::Status {}).unwrap_err();
-    assert!(matches!(&error, ClientError::Busy(message) if message == "not now"), "{error}");
+    assert_matches!(&error, ClientError::Busy(message) if message == "not now", "{error}");
 }
 
 /// H73

@@ -10,13 +10,13 @@ use std::time::Duration;
 use quorate_cli::commands::fence::{check, token};
 use quorate_protocol::types::Term;
 use quorate_system::failure::{Exit, Failure};
-use rustix::fs::{CWD, FlockOperation, Mode, flock, mkfifoat};
+use rustix::fs::{CWD, Mode, mkfifoat};
 use tempfile::TempDir;
 
 use test_common::documents::saved;
 
 /// The timeout for acquiring the lock. It is far longer than an uncontended lock needs.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
+const LOCK_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A temporary directory for the token file. The file does not exist at first.
 struct TokenDirectory {
@@ -236,7 +236,7 @@ fn a_lock_held_by_another_process_makes_the_check_exit_with_try_again() {
     let token_dir = TokenDirectory::new();
     assert_eq!(token_dir.code(4), 0);
     let lock = fs::File::open(token_dir.path("token.lock")).unwrap();
-    flock(&lock, FlockOperation::LockExclusive).unwrap();
+    lock.lock().unwrap();
 
     let failure = check(&token_dir.file(), Some(Term(5)), None, Duration::ZERO).unwrap_err();
     assert_eq!(failure.exit, Exit::TryAgain);

@@ -180,7 +180,7 @@ impl Deployment {
     /// term in the token file.
     fn passes_fence_check(&self, term: Term) -> bool {
         let file = self.shared_dir.path("token");
-        fence::check(&file, Some(term), None, Duration::from_secs(60)).is_ok()
+        fence::check(&file, Some(term), None, Duration::from_mins(1)).is_ok()
     }
 
     /// Elects a master in the legitimate cluster, and asserts that `fence-check` accepts its term.

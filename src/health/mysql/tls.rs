@@ -11,8 +11,7 @@ use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, Error, Signa
 
 /// Creates a connection to the server at `address`, before its handshake.
 pub(super) fn connection(address: IpAddr) -> io::Result<ClientConnection> {
-    #[expect(deprecated, reason = "quorate uses the ring provider everywhere")]
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
     let verifier = AnyCertificate(provider.signature_verification_algorithms.supported_schemes());
     let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()

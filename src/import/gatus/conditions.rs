@@ -452,6 +452,6 @@ fn status_ranges(statuses: &[u16]) -> YamlValue {
 
 /// Returns `TEXT` if `glob` has the form `*TEXT*` without further special characters.
 fn glob_as_substring(glob: &str) -> Option<&str> {
-    let text = glob.strip_prefix('*')?.strip_suffix('*')?;
+    let text = glob.strip_circumfix('*', '*')?;
     if text.contains(['*', '?', '[', '\\']) { None } else { Some(text) }
 }

@@ -321,7 +321,7 @@ fn domain(endpoint: &Foreign) -> Option<EntryDraft> {
 /// Returns whether the period of the beat `check` is a whole number of days.
 fn is_whole_days(check: &EntryDraft) -> bool {
     let Some(YamlValue::Word(period)) = check.value_of("beat") else { return false };
-    duration::parse(period).is_ok_and(|period| period.as_secs() % (DAY_MINUTES * 60) == 0)
+    duration::parse(period).is_ok_and(duration::is_whole_days)
 }
 
 /// Sets the request of an HTTP check: its method, body and headers, and whether it follows

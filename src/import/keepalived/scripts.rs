@@ -101,7 +101,7 @@ pub(super) fn unit(line: &str, action: &str) -> Option<String> {
 fn simple_words(line: &str) -> Option<Vec<String>> {
     let mut line = line.trim();
     for discarded in ["2>&1", "2>/dev/null", "&>/dev/null", "> /dev/null", ">/dev/null"] {
-        line = line.strip_suffix(discarded).unwrap_or(line).trim_end();
+        line = line.trim_suffix(discarded).trim_end();
     }
     if line.contains(SHELL_CHARACTERS) {
         return None;

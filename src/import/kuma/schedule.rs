@@ -9,9 +9,9 @@ use crate::draft::EntryDraft;
 use crate::foreign::Foreign;
 
 // The largest values that a check accepts for `every`, `confirm`, `timeout` and `fails`.
-const EVERY_MAX: Duration = Duration::from_secs(24 * 3600);
-const CONFIRM_MAX: Duration = Duration::from_secs(3600);
-const TIMEOUT_MAX: Duration = Duration::from_secs(120);
+const EVERY_MAX: Duration = Duration::from_hours(24);
+const CONFIRM_MAX: Duration = Duration::from_hours(1);
+const TIMEOUT_MAX: Duration = Duration::from_mins(2);
 const FAILS_MAX: u64 = 100;
 
 /// Converts the timing of a push monitor, whose retries become the grace period of the check.

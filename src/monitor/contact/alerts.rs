@@ -19,12 +19,12 @@ use crate::settings::template_variable::Variable;
 
 /// How long a firing alert stays valid. Alertmanager resolves an alert that is not sent again
 /// within this time. The value allows for failovers, and for clocks that differ by minutes.
-const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
+const ALERT_LIFETIME: Duration = Duration::from_mins(15);
 /// How long to keep an Alertmanager alert firing if it reports an outage that is already over.
 ///
 /// Alertmanager notifies only about alerts that are still firing after `group_wait` or
 /// `group_interval` (5 minutes by default). So the alert must last a little longer than that.
-const LATE_ALERT_LIFETIME: Duration = Duration::from_secs(6 * 60);
+const LATE_ALERT_LIFETIME: Duration = Duration::from_mins(6);
 
 /// Sends `notice` to the PagerDuty Events API v2
 /// (<https://developer.pagerduty.com/docs/send-alert-event>).

@@ -20,7 +20,7 @@ const MORE: char = '3';
 /// How long to wait for the server's reply to the final dot, which ends the mail. The contact's
 /// timeout does not apply here. The server may scan the mail before it replies, and a client that
 /// gave up too early would send the mail again (RFC 5321, 4.5.3.2.6).
-const FINAL_REPLY_WITHIN: Duration = Duration::from_secs(3 * 60);
+const FINAL_REPLY_WITHIN: Duration = Duration::from_mins(3);
 /// The timeout for the reply to QUIT. It is short because the reply does not affect the outcome.
 const QUIT_WITHIN: Duration = Duration::from_millis(500);
 

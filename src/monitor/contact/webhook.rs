@@ -16,12 +16,12 @@
 
 use std::collections::BTreeSet;
 
+use aws_lc_rs::hmac;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use quorate_alerting::message::{ContactMessage, Notice, NoticeOutcome, SendFailure, SendOutcome};
 use quorate_alerting::record::NoticeKind;
 use quorate_protocol::text::{Name, shortened};
 use quorate_wire::control::SCHEMA;
-use ring::hmac;
 use serde::Serialize;
 use serde_json::{Map, Value};
 

@@ -21,10 +21,10 @@ use crate::contact::{self, SendPurpose, routes};
 use crate::daemon::service::Monitor;
 
 /// The interval at which the master connects to the server of a default contact.
-const PROBE_EVERY: Duration = Duration::from_secs(60);
+const PROBE_EVERY: Duration = Duration::from_mins(1);
 /// The interval between connection tests of the default contacts on a voter that is not master.
 /// Such a voter needs the contacts too, because it may have to report that the master is lost.
-const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(15 * 60);
+const FOLLOWER_PROBE_EVERY: Duration = Duration::from_mins(15);
 /// The delay before the first connection test of the contacts. It gives the user time to correct
 /// mistakes during setup.
 const FIRST_AFTER: Duration = Duration::from_secs(30);

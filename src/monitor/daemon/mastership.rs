@@ -69,7 +69,7 @@ const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
 const COMMIT_POLL: Duration = Duration::from_millis(20);
 /// How often open incidents are sent again to receivers that let alerts expire, such as
 /// Alertmanager.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 /// How long a master that is shutting down holds back new deliveries, in order to leave them to the
 /// next master.
 const DRAIN_FOR: Duration = Duration::from_secs(5);

@@ -20,7 +20,7 @@ use quorate_wire::monitoring::ObstacleReport;
 
 /// How long after a service's outage `quorate doctor` still suggests adding `needs` to the checks
 /// that failed with it.
-const SUGGESTED_FOR: Duration = Duration::from_secs(24 * 3600);
+const SUGGESTED_FOR: Duration = Duration::from_hours(24);
 
 /// Returns a suggestion to add `needs` to the checks that failed during the last outage of
 /// `service`, or `None` if there is nothing to suggest. `incidents` must be sorted oldest first.

@@ -278,8 +278,6 @@ fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, &'static str)> {
     let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
     if !watch.notify.iter().any(is_active) {
         Some((Risk, "there is no default contact, or it is paused"))
-    } else if !view.record.watch.is_active {
-        Some((Expected, "that begins once no voter runs a release before 0.7"))
     } else {
         None
     }

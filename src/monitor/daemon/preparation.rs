@@ -29,10 +29,10 @@ use crate::settings::contacts::TIMEOUT_DEFAULT;
 const FILE: &str = "contact-addresses.json";
 /// The interval at which the contacts' secret files are read and their host names resolved, as long
 /// as that succeeds.
-const REFRESH_EVERY: Duration = Duration::from_secs(3600);
+const REFRESH_EVERY: Duration = Duration::from_hours(1);
 /// How soon to try again if a contact's secret file could not be read or its host name could not be
 /// resolved.
-const RETRY_AFTER: Duration = Duration::from_secs(60);
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// The state of this node's preparation for sending alerts. The node regularly reads the contacts'
 /// secret files and resolves their host names in advance. This struct records when that is next

@@ -62,7 +62,7 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 /// ensures that the new probe counts as having begun after the commit.
 const REPROBE_DELAY: Duration = Duration::from_secs(1);
 /// The minimum time between two daemon events that report a probe which this node cannot run.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+const COMPLAINT_INTERVAL: Duration = Duration::from_mins(1);
 
 struct ProbedCheck {
     check: Arc<Check>,

@@ -24,7 +24,7 @@ use crate::daemon::service::{Monitor, MonitorView, STACK};
 use crate::history::exchange::PeerListing;
 
 /// The interval at which the history is compared with that of other nodes and written to disk.
-const SYNC_EVERY: Duration = Duration::from_secs(15 * 60);
+const SYNC_EVERY: Duration = Duration::from_mins(15);
 /// The first retry delay after a node has not responded. The delay doubles up to `SYNC_EVERY`.
 const RETRY_FIRST: Duration = Duration::from_secs(2);
 /// The largest tolerated difference between the clocks of two nodes. With a larger difference,

@@ -38,9 +38,9 @@ use crate::formats::{
 use crate::history::UptimeHistory;
 use crate::settings::{Check, pages};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 /// How long a failed try is mentioned in the list of checks.
-const TRIES_COUNTED_FOR: Duration = Duration::from_secs(3600);
+const TRIES_COUNTED_FOR: Duration = Duration::from_hours(1);
 /// The maximum number of ended incidents in the report on one check.
 const RECENT_INCIDENTS_MAX: usize = 10;
 /// The maximum number of names in each list of the status report.

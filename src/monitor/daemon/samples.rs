@@ -45,7 +45,7 @@ use crate::daemon::obstacles;
 
 /// How long a node may go without fetching a changed service definition (`quorate service pull`)
 /// before an incident is opened. The delay keeps a routine update from causing an alert.
-const PULL_WITHIN: Duration = Duration::from_secs(600);
+const PULL_WITHIN: Duration = Duration::from_mins(10);
 /// How long a restarted service may remain marked as failed before an incident is opened. The mark
 /// is removed once the service has run for 60 s without a failure. If it is still there after 90 s,
 /// the service has failed again in the meantime.

@@ -17,7 +17,7 @@ pub(super) const INCIDENTS_FILE: &str = "incidents.v1";
 const KEPT_MAX: usize = 2000;
 /// Incidents that ended this much earlier than the newest incident count as old. When the archive
 /// is full, the old ones are dropped first.
-const OF_INTEREST: Duration = Duration::from_secs(90 * 86_400);
+const OF_INTEREST: Duration = Duration::from_hours(90 * 24);
 /// The maximum size of the archive file, which must fit into one response to a peer.
 const BYTES_MAX: usize = 900_000;
 

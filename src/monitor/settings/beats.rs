@@ -84,7 +84,7 @@ pub(super) fn read(
             let mut default_grace = (every / 10).clamp(seconds(1), seconds(300));
             // A job with a period of whole days follows the local time, and one day of the year has
             // 25 hours.
-            if every.as_secs() % hours(24).as_secs() == 0 {
+            if quorate_settings::duration::is_whole_days(every) {
                 default_grace += hours(1);
             }
             (every, every + grace.unwrap_or(default_grace), None)

@@ -288,7 +288,7 @@ pub(super) fn read(
             if check.probe.is_some() { &["headers", "sni"] } else { &["token"] };
         let target_keys = [&[check.kind(), "group"], qualifiers].concat();
         let definitions = &mut config.definitions.checks;
-        top.tolerate(definition::add(&check.name, &table, &target_keys, definitions))?;
+        top.tolerate(definition::add(&check.name, &table, Some(&target_keys), definitions))?;
         dependents.extend(table.field(&NEEDS).map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }

@@ -27,7 +27,7 @@ use super::{ENTRY_NAME, NAME, definition};
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// The default timeout for sending a mail. It is longer because mail servers deliberately delay
 /// their greeting, and take time to verify addresses.
-const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
 
 pub(super) const KEY: Key =
     entries(&CONTACT, CONTACTS_MAX).key("contacts", "The recipients of alerts.");
@@ -231,7 +231,7 @@ pub(super) fn read(
         let policy = read_policy(&contact, table, &names)?;
         contact.is_combined = policy.combine.is_some();
         contact.time_zone = contact.time_zone.or_else(|| default_zone.clone());
-        definition::add(name, table, &[], definitions)?;
+        definition::add(name, table, None, definitions)?;
         contacts.push((contact, policy));
     }
     Ok(contacts)

@@ -44,7 +44,7 @@ pub(crate) const NOT_IDENTIFYING: [&str; 10] = [
 pub(super) fn add(
     name: &Name,
     entry: &Table<'_>,
-    target_keys: &[&str],
+    target_keys: Option<&[&str]>,
     all: &mut BTreeMap<Name, Definition>,
 ) -> Result<(), ConfigError> {
     let was = NAME.read(entry, WAS.name)?.filter(|was| was != name);
@@ -62,7 +62,7 @@ pub(super) fn add(
         fingerprint(&text)
     };
     let fingerprint = hash_of(&|key| !NOT_IDENTIFYING.contains(&key));
-    let target = hash_of(&|key| target_keys.contains(&key));
+    let target = target_keys.map(|keys| hash_of(&|key| keys.contains(&key)));
     all.insert(name.clone(), Definition { fingerprint, target, was });
     Ok(())
 }

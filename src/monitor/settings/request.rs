@@ -80,7 +80,7 @@ impl RequestHead {
         let path = &self.url.path;
         let (base, query) = path.split_at(path.find('?').unwrap_or(path.len()));
         let base = base.trim_end_matches('/');
-        self.url.path = format!("{}{api}{query}", base.strip_suffix(api).unwrap_or(base));
+        self.url.path = format!("{}{api}{query}", base.trim_suffix(api));
         self
     }
 

@@ -317,8 +317,8 @@ fn syntax_error(field: &Field<'_>, why: &str) -> ConfigError {
 /// Parses the text between `{{` and `}}`.
 fn parse_tag(tag: &str) -> Result<TemplatePart, String> {
     // Remove the markers for trimming whitespace, which `TemplateParser::add` handles.
-    let tag = tag.strip_prefix('-').unwrap_or(tag);
-    let tag = tag.strip_suffix('-').unwrap_or(tag).trim();
+    let tag = tag.trim_prefix('-');
+    let tag = tag.trim_suffix('-').trim();
 
     match keyword(tag) {
         ("if", condition) => TemplateCondition::parse(condition).map(TemplatePart::If),

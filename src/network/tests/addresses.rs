@@ -1,6 +1,7 @@
 //! Tests of address selection: the order in which a peer's addresses are tried, the source address
 //! of a connection, and the addresses that a node listens on and advertises.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 
 use quorate_network::connect::{
@@ -180,10 +181,10 @@ fn an_unresponsive_address_delays_the_other_addresses_only_briefly() {
     // reaches `first`, and then fails at `silent`.
     let (_, reached) = dialer.connect().unwrap();
     assert_eq!(reached, first);
-    assert!(matches!(dialer.connect().unwrap_err(), ConnectError::Address(at, _) if at == silent));
+    assert_matches!(dialer.connect().unwrap_err(), ConnectError::Address(at, _) if at == silent);
 
     // Closing the outbox cancels the connection attempt.
     outbox.close();
     let mut dialer = Dialer::among(vec![silent], &history, options);
-    assert!(matches!(dialer.connect().unwrap_err(), ConnectError::Closed));
+    assert_matches!(dialer.connect().unwrap_err(), ConnectError::Closed);
 }

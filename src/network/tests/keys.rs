@@ -1,6 +1,7 @@
 //! Tests of a node's key files: saving, loading, permissions, and key rotation. Other users must
 //! never be able to read a key.
 
+use std::assert_matches;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
@@ -65,7 +66,7 @@ fn two_generated_keys_have_different_pins() {
 fn a_key_is_never_overwritten() {
     let saved = SavedKey::new();
     let error = Keys::generate(&id("alpha")).save(&saved.dir).unwrap_err();
-    assert!(matches!(error, KeyError::Exists(_)), "{error}");
+    assert_matches!(error, KeyError::Exists(_), "{error}");
     assert_eq!(Keys::load(&saved.dir).unwrap().pin(), saved.keys.pin());
 }
 
@@ -75,7 +76,7 @@ fn a_key_that_others_may_read_is_refused() {
     for mode in [0o640, 0o604, 0o666] {
         let saved = SavedKey::new();
         fs::set_permissions(saved.key(), Permissions::from_mode(mode)).unwrap();
-        assert!(matches!(saved.refusal(), KeyError::TooOpen { mode: found, .. } if found == mode));
+        assert_matches!(saved.refusal(), KeyError::TooOpen { mode: found, .. } if found == mode);
     }
 }
 
@@ -85,11 +86,11 @@ fn a_link_or_directory_in_place_of_a_key_is_refused() {
     let elsewhere = saved.dir.join("elsewhere");
     fs::rename(saved.key(), &elsewhere).unwrap();
     symlink(&elsewhere, saved.key()).unwrap();
-    assert!(matches!(saved.refusal(), KeyError::NotAFile(_)));
+    assert_matches!(saved.refusal(), KeyError::NotAFile(_));
 
     fs::remove_file(saved.key()).unwrap();
     fs::create_dir(saved.key()).unwrap();
-    assert!(matches!(saved.refusal(), KeyError::NotAFile(_)));
+    assert_matches!(saved.refusal(), KeyError::NotAFile(_));
 }
 
 #[test]
@@ -97,7 +98,7 @@ fn a_certificate_of_another_key_is_refused() {
     let saved = SavedKey::new();
     let other = SavedKey::new();
     fs::copy(other.certificate(), saved.certificate()).unwrap();
-    assert!(matches!(saved.refusal(), KeyError::Mismatch(_)));
+    assert_matches!(saved.refusal(), KeyError::Mismatch(_));
 }
 
 #[test]
@@ -106,18 +107,18 @@ fn a_malformed_key_file_and_a_missing_one_cause_different_errors() {
     let whole = fs::read(saved.key()).unwrap();
     for part in [&whole[..0], &whole[..whole.len() / 2], b"not a key\n", &[b'x'; 20_000]] {
         fs::write(saved.key(), part).unwrap();
-        assert!(matches!(saved.refusal(), KeyError::Malformed(..)));
+        assert_matches!(saved.refusal(), KeyError::Malformed(..));
     }
 
     fs::remove_file(saved.key()).unwrap();
-    assert!(matches!(saved.refusal(), KeyError::Missing(_)));
+    assert_matches!(saved.refusal(), KeyError::Missing(_));
 }
 
 #[test]
 fn a_lost_certificate_is_recreated_from_its_key() {
     let saved = SavedKey::new();
     fs::remove_file(saved.certificate()).unwrap();
-    assert!(matches!(saved.refusal(), KeyError::Missing(_)));
+    assert_matches!(saved.refusal(), KeyError::Missing(_));
 
     let restored = Keys::restore_certificate(&saved.dir, &id("alpha")).unwrap();
     assert_eq!(restored.pin(), saved.keys.pin());
@@ -141,7 +142,7 @@ fn no_key_is_written_if_its_certificate_cannot_be_written() {
     fs::create_dir(saved.certificate()).unwrap();
 
     let error = Keys::generate(&id("alpha")).save(&saved.dir).unwrap_err();
-    assert!(matches!(error, KeyError::NotAFile(_)), "{error}");
+    assert_matches!(error, KeyError::NotAFile(_), "{error}");
     assert!(!Keys::is_in(&saved.dir));
 }
 
@@ -199,7 +200,7 @@ fn a_key_rotation_recovers_from_an_interruption_at_any_step() {
     // Simulate a crash after the next key was renamed into place, but before the certificate was
     // replaced.
     fs::rename(saved.dir.join("node.key.next"), saved.key()).unwrap();
-    assert!(matches!(Keys::load(&saved.dir), Err(KeyError::Mismatch(_))));
+    assert_matches!(Keys::load(&saved.dir), Err(KeyError::Mismatch(_)));
     spare.settle().unwrap();
     assert_eq!(Keys::load(&saved.dir).unwrap().pin(), next);
 }
@@ -212,5 +213,5 @@ fn a_mismatched_certificate_is_not_recreated_outside_a_key_rotation() {
 
     let spare = SpareKeys::new(&saved.dir, &id("alpha"));
     spare.settle().unwrap();
-    assert!(matches!(Keys::load(&saved.dir), Err(KeyError::Mismatch(_))));
+    assert_matches!(Keys::load(&saved.dir), Err(KeyError::Mismatch(_)));
 }

@@ -14,6 +14,14 @@ fn connection(alpha: &Station, peer: &Station) -> ConnectionStatus {
 fn inbound_state(alpha: &Station, peer: &Station) -> String {
     connection(alpha, peer).peer_info.call.unwrap_or_default()
 }
+
+#[test]
+fn members_agree_on_a_post_quantum_key_exchange() {
+    let (alpha, bravo) = alpha_and_the_key_of_bravo();
+    let group = session_of(&bravo, &alpha).conn.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), rustls::NamedGroup::X25519MLKEM768);
+}
+
 #[test]
 fn unknown_messages_from_a_later_release_are_skipped_and_counted() {
     let (alpha, bravo) = alpha_and_the_key_of_bravo();
@@ -87,13 +95,13 @@ fn a_member_that_is_too_old_is_refused_and_reported_once_until_it_is_upgraded() 
     };
 
     for _ in 0..3 {
-        let _session = greet_as("1.2.0", 1);
-        wait_until("bravo is refused", || inbound_state(&alpha, &bravo).contains("it runs 1.2.0"));
+        let _session = greet_as("1.3.0", 1);
+        wait_until("bravo is refused", || inbound_state(&alpha, &bravo).contains("it runs 1.3.0"));
     }
     let events = alpha.inbox.wait_for_remarks("peer-incompatible", 1);
-    assert!(events[0].message.contains("upgrade all nodes to 1.3.0 first"), "{events:?}");
+    assert!(events[0].message.contains("upgrade all nodes to 2.0.0 first"), "{events:?}");
 
-    let _session = greet_as("1.3.0", 2);
+    let _session = greet_as("2.0.0", 2);
     wait_until("only the upgraded member's message is delivered", || {
         alpha.inbox.received("bravo") == [fetch(2)]
     });

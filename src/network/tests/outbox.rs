@@ -12,7 +12,7 @@ use test_common::sample::document;
 
 /// Returns an outbox whose messages expire only after a minute.
 fn outbox() -> Outbox {
-    Outbox::new(Duration::from_secs(60)).unwrap()
+    Outbox::new(Duration::from_mins(1)).unwrap()
 }
 
 /// Returns a heartbeat that can be recognized by its `term`.
@@ -119,7 +119,7 @@ fn a_change_of_the_maximum_age_applies_to_messages_that_are_posted_afterwards() 
     outbox.post(fetch(1));
     assert_eq!(drain(&outbox), []);
 
-    outbox.keep_fresh_for(Duration::from_secs(60));
+    outbox.keep_fresh_for(Duration::from_mins(1));
     outbox.post(fetch(2));
     assert_eq!(drain(&outbox), [fetch(2)]);
 }

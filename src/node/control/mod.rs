@@ -78,7 +78,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The maximum time for which a node that steps down can be barred from becoming master again. A
 /// longer requested time is reduced to this.
-const HOLD_OFF_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
+const HOLD_OFF_MAX: Duration = Duration::from_hours(366 * 24);
 
 const NOT_ADMITTED: &str = "only root and the daemon's user may use this socket";
 

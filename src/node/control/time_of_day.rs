@@ -19,13 +19,13 @@ use quorate_wire::peer_link::{PeerAnswer, PeerJobRequest};
 use super::Control;
 
 /// The maximum difference at which two clocks still count as agreeing.
-const TOLERANCE: Duration = Duration::from_secs(60);
+const TOLERANCE: Duration = Duration::from_mins(1);
 /// How long a difference must last before it is reported. A machine that has just booted may still
 /// be waiting for NTP.
-const REPORTED_AFTER: Duration = Duration::from_secs(600);
+const REPORTED_AFTER: Duration = Duration::from_mins(10);
 /// The interval between comparisons while the clocks agree. It is long because each comparison
 /// opens a connection to every voter.
-const COMPARE_EVERY: Duration = Duration::from_secs(300);
+const COMPARE_EVERY: Duration = Duration::from_mins(5);
 /// The interval between clock comparisons while the clocks differ or no voter replies. It is also
 /// the delay before the first comparison.
 const COMPARE_SOONER: Duration = Duration::from_secs(20);

@@ -144,13 +144,8 @@ impl Objections {
         // Combine the effects of all objections into one. `None` means that the node is fit.
         let unfitness =
             state.objections.values().map(|it| it.unfitness.clone()).reduce(Unfitness::and);
-        let fitness = Fitness {
-            unfitness,
-            services: state.services.clone(),
-            freshness: state.freshness.map(|printed| printed.value),
-            floor: state.freshness.and_then(|printed| printed.floor),
-            last_write: state.freshness.and_then(|printed| printed.last_write),
-        };
+        let fitness =
+            Fitness { unfitness, services: state.services.clone(), position: state.freshness };
 
         if fitness != state.reported {
             state.reported.clone_from(&fitness);

@@ -45,7 +45,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) const AFTER_FAILURE: Duration = Duration::from_secs(5);
 /// How long an edit is retried while the master rejects it for a temporary reason. After that, the
 /// rejection is final.
-const TEMPORARY_REJECTION_MAX: Duration = Duration::from_secs(60);
+const TEMPORARY_REJECTION_MAX: Duration = Duration::from_mins(1);
 /// If the master rejects an edit because a newer revision exists, this is how long this node waits
 /// to receive that revision.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(10);

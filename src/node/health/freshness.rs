@@ -115,7 +115,7 @@ impl Freshness {
         }
 
         state.origin = Origin::Pushed;
-        let value = PrintedPosition { value, ..PrintedPosition::default() };
+        let value = PrintedPosition::from(value);
         state.value = Some(value);
         state.at = clock::now();
         drop(state);

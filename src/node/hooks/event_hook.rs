@@ -25,7 +25,7 @@ use crate::hooks::outcome::{self, HookOutcome};
 use crate::hooks::runner::HookRunner;
 
 /// How long the thread sleeps if there are no events.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE: Duration = Duration::from_hours(1);
 
 /// The thread that runs the `event` hook.
 #[derive(Debug)]

@@ -50,7 +50,7 @@ use crate::hooks::runner::HookRunner;
 /// the node has been elected.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How long the thread waits for an event while it has nothing to do.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE: Duration = Duration::from_hours(1);
 
 /// The state of the thread that runs the `fence` hook.
 pub(super) struct Fence {

@@ -77,7 +77,7 @@ use crate::workload::survivors::Survivors;
 
 /// How long a node holds back from running for election after its `master` hook has failed. During
 /// that time, the node runs only if no other node can become master.
-const HOLD_OFF: Duration = Duration::from_secs(60);
+const HOLD_OFF: Duration = Duration::from_mins(1);
 /// The interval at which network link events are polled while a failed `master` hook waits for its
 /// retry.
 const LINK_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -87,7 +87,7 @@ const LINK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const NO_APPLIED_TERM: u64 = 0;
 
 /// The longest time that the thread sleeps if nothing happens.
-const SLEEP_MAX: Duration = Duration::from_secs(60);
+const SLEEP_MAX: Duration = Duration::from_mins(1);
 /// The message that says why this node is unfit to be master while the `backup` hook has yet to
 /// clean up.
 const NOT_CLEANED_UP: &str = "hook backup has not cleaned up after hook master yet";

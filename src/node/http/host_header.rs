@@ -6,37 +6,34 @@
 
 use std::net::IpAddr;
 
-use quorate_settings::address::Address;
+use quorate_settings::address::{Address, is_loopback};
 use quorate_settings::node::NodeSettings;
-
-/// The names that every machine uses for itself.
-const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];
 
 /// The host names that this node accepts in the `Host` header.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostAllowlist(Vec<String>);
 
 impl HostAllowlist {
-    /// Collects the accepted names: the hosts in node.yaml, the node's name, the loopback names,
-    /// and `machine`, which is the machine's host name.
+    /// Collects the accepted names: the hosts in node.yaml, the node's name, and
+    /// `machine`, which is the machine's host name.
     pub fn of(settings: &NodeSettings, machine: &str) -> Self {
         let addresses =
             [Some(&settings.listen), settings.advertise.as_ref(), settings.http.address()];
         let parsed = addresses.into_iter().flatten().filter_map(|text| Address::parse(text).ok());
         let address_hosts = parsed.map(|address| address.host);
 
-        let own_names = [settings.id.as_str(), machine].into_iter().chain(LOOPBACK);
+        let own_names = [settings.id.as_str(), machine].into_iter();
         let configured_names = settings.http.hosts.iter().map(String::as_str);
         Self(own_names.chain(configured_names).chain(address_hosts).map(normalize).collect())
     }
 
     /// Returns whether a request may use the host `name`.
     pub fn admit(&self, name: &str) -> bool {
-        name.parse::<IpAddr>().is_ok() || self.0.contains(&normalize(name))
+        name.parse::<IpAddr>().is_ok() || is_loopback(name) || self.0.contains(&normalize(name))
     }
 }
 
 /// Converts a host name to lower case, and removes a trailing dot.
 fn normalize(name: &str) -> String {
-    name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+    name.trim_suffix('.').to_ascii_lowercase()
 }

@@ -27,9 +27,9 @@ use crate::membership::propose::{self, EditFailure};
 const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The polling interval while this node is not master, or no new address is announced. It can be
 /// long, because both an election and an announcement wake the thread.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE: Duration = Duration::from_mins(1);
 /// The minimum time between two changes of the same member's address.
-const CHANGE_INTERVAL_MIN: Duration = Duration::from_secs(300);
+const CHANGE_INTERVAL_MIN: Duration = Duration::from_mins(5);
 
 /// The state of the periodic check for members that have moved.
 #[derive(Debug, Default)]

@@ -198,7 +198,7 @@ const FAILURES_PER_SOURCE_MAX: u32 = 5;
 /// blocked.
 const FAILURES_TOTAL_MAX: u32 = 100;
 /// How long a failed attempt counts towards the limits.
-const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+const FAILURE_WINDOW: Duration = Duration::from_mins(1);
 /// The maximum number of source addresses with their own counter. All further addresses share one
 /// counter.
 const SOURCES_MAX: usize = 32;

@@ -29,7 +29,7 @@ use crate::membership::propose::{self, EditFailure};
 const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The polling interval while no entry has an end time. It can be long, because a new cluster.yaml
 /// wakes the thread.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE: Duration = Duration::from_mins(1);
 
 /// The standby and maintenance entries that have expired.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

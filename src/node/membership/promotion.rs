@@ -29,7 +29,7 @@ use crate::membership::propose::{self, EditFailure};
 /// The delay between attempts to promote a member that is not ready yet.
 const TRY_EVERY: Duration = Duration::from_millis(500);
 /// The polling interval while no member is waiting for a promotion.
-const POLL_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_mins(1);
 
 /// The state of the periodic attempts to promote new members.
 #[derive(Default)]

@@ -64,7 +64,7 @@ use crate::workload::survivors::Survivors;
 
 /// How long a node stays out of elections after it has stepped down because its disk hung. It may
 /// still be elected during this time if no other node can become master.
-const HOLD_OFF: Duration = Duration::from_secs(60);
+const HOLD_OFF: Duration = Duration::from_mins(1);
 
 /// The facts about this process's start that the components need.
 pub(super) struct Startup {

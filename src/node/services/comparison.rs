@@ -46,7 +46,7 @@ const SETTLE: Duration = Duration::from_millis(300);
 /// The growing pauses between repeated reports to the master.
 const RETRIES: Backoff = Backoff { first: SETTLE, max: Duration::from_secs(5) };
 /// How long the thread sleeps if it has no deadline and is not woken.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE: Duration = Duration::from_hours(1);
 /// The maximum length of each text that the replicated record stores about a service on a node.
 const TEXT_BYTES_MAX: usize = 200;
 /// The value of `NodeServices::term` in the report of a node that does not act as master.

@@ -74,7 +74,6 @@ const ORDERS_MAX: usize = 64;
 const NOT_ACTING: u64 = 0;
 const NO_RUNNER: &str = "the service runner is not running";
 const HANGING_RUNNER: &str = "the service runner does not answer";
-const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 const INIT_RUNNER: &str = "a service runner that the init system starts cannot run the program \
     after `--`: add the program with `quorate service add` instead";
 

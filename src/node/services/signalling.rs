@@ -17,7 +17,7 @@ use quorate_wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use quorate_wire::service_programs::{ProgramAction, ProgramAnswer, ProgramQuery};
 use quorate_wire::services::RunnerOrder;
 
-use super::{HANGING_RUNNER, NO_RUNNER, OLDER_RUNNER, Services, State};
+use super::{HANGING_RUNNER, NO_RUNNER, Services, State};
 use crate::peer_requests::ANSWER_LIMIT;
 
 /// How long the service runner may take to read the order. It rejects an older one.
@@ -38,11 +38,6 @@ impl Services {
             PeerServiceRequest::ServicePrograms { query: query.clone(), author: author.to_owned() };
         let answer = match self.peers.ask(&master, &request, &[], ANSWER_LIMIT) {
             Ok((PeerAnswer::ServicePrograms(answer), _)) => answer,
-            // The previous release does not know this request, and answers `Refused`.
-            Ok((PeerAnswer::Refused(_), _)) => ProgramAnswer::Rejected(format!(
-                "the master, {master}, runs an earlier release, which can neither list nor signal \
-                 programs: upgrade it"
-            )),
             Ok((other, _)) => ProgramAnswer::Unknown(other.into_failure()),
             Err(why) => ProgramAnswer::Unknown(why),
         };
@@ -80,8 +75,8 @@ impl Services {
         *number += 1;
 
         let mut state = self.lock();
-        if !state.last_report.as_ref().ok_or_else(|| on_this_node(NO_RUNNER))?.can_signal {
-            return Err(on_this_node(OLDER_RUNNER));
+        if state.last_report.is_none() {
+            return Err(on_this_node(NO_RUNNER));
         }
         let order = RunnerOrder::Programs { number: *number, query: query.clone(), expires };
         self.order(&mut state, order).map_err(|why| on_this_node(&why))?;

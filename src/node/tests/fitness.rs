@@ -26,7 +26,7 @@ fn objections() -> (Arc<Objections>, Updates) {
 
 /// Returns each update as a pair of whether the node is fit and the position of its data.
 fn summarize(updates: &Updates) -> Vec<(bool, Option<u64>)> {
-    updates.lock().unwrap().iter().map(|update| (update.is_fit(), update.freshness)).collect()
+    updates.lock().unwrap().iter().map(|update| (update.is_fit(), update.freshness())).collect()
 }
 
 #[test]

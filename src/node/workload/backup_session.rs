@@ -36,7 +36,7 @@ const POLLS_TO_EXTEND: u32 = 4;
 const GRANT_VALID_FOR: Duration = Duration::from_secs(4);
 /// The longest time that a program gets to stop. It is generous, because a program of `quorate run
 /// --while backup` holds no lease, and so cannot delay a failover.
-const GRACE_MAX: Duration = Duration::from_secs(60);
+const GRACE_MAX: Duration = Duration::from_mins(1);
 
 /// The session of one `quorate run --while backup`. It occupies one of the driver's client slots
 /// until it is dropped.

@@ -19,7 +19,6 @@ use quorate_system::clock::{self, Stopwatch};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::procfs::{self, Process, Snapshot};
 use quorate_system::thread::spawn;
-use rustix::fs::{FlockOperation, flock};
 
 use crate::core::driver::Driver;
 use crate::core::objections::{ObjectionSource, Objections};
@@ -140,7 +139,7 @@ impl CrashedMaster {
     fn is_hook_lock_held(&self) -> bool {
         let Some(path) = &self.hook_lock else { return false };
         match File::open(path) {
-            Ok(file) => flock(file, FlockOperation::NonBlockingLockExclusive).is_err(),
+            Ok(file) => file.try_lock().is_err(),
             Err(error) => error.kind() != ErrorKind::NotFound,
         }
     }

@@ -18,7 +18,7 @@ use quorate_wire::jobs::JobCommand;
 
 /// The most time between the starts of two lines that cron runs for the same minute.
 const TOGETHER_WITHIN: Duration = Duration::from_secs(2);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// The commands of the runs that this daemon has claimed.
 #[derive(Debug, Default)]

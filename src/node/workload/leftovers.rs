@@ -35,7 +35,7 @@ use crate::workload::run_record::{self, Recorded, RecordedMaster, RecordedRun};
 /// Processes that are still alive after this time count as stuck, and are checked less often.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 /// The time by which each progress message asks systemd to extend its start timeout.
-const START_EXTENSION: Duration = Duration::from_secs(60);
+const START_EXTENSION: Duration = Duration::from_mins(1);
 
 /// Ends the processes that earlier daemons left behind, and waits until none of them is alive.
 /// `nodes` lists the identities that this node has had.

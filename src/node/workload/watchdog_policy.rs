@@ -38,7 +38,7 @@ pub(crate) const POLL_EVERY: Duration = Duration::from_secs(10);
 /// How long an elected node waits for the device before it gives up mastership.
 pub(crate) const HELD_MAX: Duration = Duration::from_secs(5);
 /// The assumed timeout of a device that does not report one.
-pub(crate) const TIMEOUT_UNKNOWN: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT_UNKNOWN: Duration = Duration::from_mins(1);
 /// The core thread counts as stalled if it is overdue by more than this many nanoseconds.
 const OVERDUE_NS: u64 = 500_000_000;
 /// The pause before rechecking a condition that can change without waking the watchdog thread.

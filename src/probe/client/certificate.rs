@@ -1,10 +1,10 @@
 //! Reads the fields of an X.509 certificate (RFC 5280, section 4.1). It accepts certificates of any
 //! version, and does not verify them.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Hash;
 use quorate_system::clock;
-use ring::digest::{SHA256, digest};
 use x509_parser::asn1_rs::{Any, FromDer, Oid};
 use x509_parser::certificate::{X509Certificate, X509CertificateParser};
 use x509_parser::error::X509Error;
@@ -179,9 +179,9 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// Returns whether `key`, a `SubjectPublicKeyInfo`, is an RSA key of a size that the `ring` crate
-/// does not support. `ring` handles 2,048 to 8,192 bits. For a key of any other size, it reports
-/// every signature as wrong.
+/// Returns whether `key`, a `SubjectPublicKeyInfo`, is an RSA key of a size that rustls does not
+/// support. Its algorithms handle 2,048 to 8,192 bits, as their names say. For a key of any other
+/// size, they report every signature as wrong.
 pub(super) fn is_unsupported_rsa(key: &[u8]) -> bool {
     let Ok((_, key)) = SubjectPublicKeyInfo::from_der(key) else { return false };
     let Ok(PublicKey::RSA(key)) = key.parsed() else { return false };

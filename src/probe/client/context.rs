@@ -27,7 +27,7 @@ use super::trust::{KnownSignatures, Roots};
 use crate::settings::secret::Secret;
 
 /// How long root certificates are cached before their file is read again.
-const ROOTS_KEPT_FOR: Duration = Duration::from_secs(60);
+const ROOTS_KEPT_FOR: Duration = Duration::from_mins(1);
 /// The paths of the system's root certificates on common distributions: Debian, Alpine, Arch and
 /// Void first, then Fedora and RHEL, then SUSE.
 const BUNDLES: [&str; 4] = [

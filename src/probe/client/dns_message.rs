@@ -70,7 +70,7 @@ pub fn query(id: [u8; 2], name: &str, kind: u16) -> Option<Vec<u8>> {
     // The 12-byte header holds the id, the flag "recursion desired" (the first 1), and the number
     // of questions (the second 1).
     let mut bytes = vec![id[0], id[1], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    for label in name.strip_suffix('.').unwrap_or(name).split_terminator('.') {
+    for label in name.trim_suffix('.').split_terminator('.') {
         // Each label is preceded by its length, which must be from 1 to 63.
         let length = u8::try_from(label.len()).ok().filter(|length| (1..64).contains(length))?;
         bytes.push(length);

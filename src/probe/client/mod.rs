@@ -60,6 +60,6 @@ impl<'a> Client<'a> {
 /// Returns random bytes to put into a request. A genuine reply repeats them, which distinguishes it
 /// from a forged or unrelated datagram.
 pub(crate) fn nonce() -> Result<[u8; 16], ClientError> {
-    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
-    random.map(|it| it.expose()).map_err(|_| ClientError::local("getrandom(2) fails on the node"))
+    let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
+    random.map(|it| it.expose()).map_err(|_| ClientError::local("the node has no random numbers"))
 }

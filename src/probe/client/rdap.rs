@@ -30,7 +30,7 @@ use crate::settings::url::Url;
 
 /// The URL of IANA's list of RDAP servers.
 const SERVER_LIST_URL: &str = "https://data.iana.org/rdap/dns.json";
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = HOUR.saturating_mul(24);
 
 /// How long a cached answer is used. Both limits count from the time at which it was received.
@@ -54,7 +54,7 @@ const SETTLED_LIFETIME: CacheLifetime =
 const UNSETTLED_LIFETIME: CacheLifetime = CacheLifetime { fresh_for: HOUR, usable_for: DAY };
 
 /// The pause after an unusable response, unless the server requests a longer pause.
-const PAUSE_MIN: Duration = Duration::from_secs(300);
+const PAUSE_MIN: Duration = Duration::from_mins(5);
 /// The longest pause that a server can request.
 const PAUSE_MAX: Duration = DAY;
 /// The key in `RdapServer::pauses` for a pause that applies to the whole server.

@@ -24,9 +24,9 @@ use crate::settings::secret::Secret;
 /// TLS.
 pub(super) const WAY_OUT: &str = "use a plain `tcp` check, or a `command` with check_http";
 
-/// Signature schemes that the `ring` crate cannot verify: P-521, Ed448, RSA-PSS keys and SHA-1 (RFC
-/// 8446, 4.2.3). They are offered only with the setting `insecure`, which skips the verification.
-const UNVERIFIABLE_SCHEMES: [u16; 7] = [0x0603, 0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
+/// Signature schemes that rustls cannot verify: Ed448, RSA-PSS keys and SHA-1 (RFC 8446, 4.2.3). They
+/// are offered only with the setting `insecure`, which skips the verification.
+const UNVERIFIABLE_SCHEMES: [u16; 6] = [0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
 
 /// Creates the TLS state for a connection to `host` that offers `protocols` by ALPN. Also returns
 /// the verifier, which describes the server's certificates after the handshake.
@@ -37,8 +37,7 @@ pub(super) fn connection(
 ) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
 
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is small")]
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = rustls::crypto::aws_lc_rs::default_provider();
     // Prefer AES-128 with SHA-256, as browsers do. Processors compute SHA-256 faster than SHA-384.
     let preferred = |it: &SupportedCipherSuite| it.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256;
     let index = provider.cipher_suites.iter().position(preferred).unwrap_or_default();
@@ -91,7 +90,7 @@ fn identity(
     })?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| {
         ClientError::local(
-            "`client_key` must be RSA of 2,048 bits or more, P-256, P-384 or Ed25519",
+            "`client_key` must be RSA of 2,048 bits or more, P-256, P-384, P-521 or Ed25519",
         )
     })?;
 

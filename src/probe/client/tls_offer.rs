@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_system::poll::Deadline;
-use rustls::crypto::ring::ALL_CIPHER_SUITES;
+use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use super::stream::Stream;
 use super::{Client, ClientError, FailedAttempt, nonce, tls};
@@ -27,14 +27,17 @@ const OTHER_SUITES: [u16; 33] = [
     0x0035, 0x003c, 0x003d, 0xc012, 0x0016, 0x000a, 0x0005, 0x0004, 0x00ff,
 ];
 /// The offered key exchange groups: X25519, the NIST curves, X448, Brainpool, finite fields, and
-/// X25519MLKEM768.
-const GROUPS: [u16; 12] = [X25519, 23, 24, 25, 30, 26, 27, 28, 256, 257, 258, 0x11ec];
+/// ML-KEM, alone and in its three hybrids (IANA's registry "TLS Supported Groups").
+const GROUPS: [u16; 22] = [
+    X25519, 23, 24, 25, 30, 26, 27, 28, 31, 32, 33, 256, 257, 258, 259, 260, 512, 513, 514, 0x11eb,
+    0x11ec, 0x11ed,
+];
 const X25519: u16 = 29;
 /// The offered signature schemes: ECDSA, `EdDSA`, RSA-PSS, RSA and DSA, including variants with
-/// SHA-1.
-const SIGNATURES: [u16; 18] = [
+/// SHA-1 and with Brainpool, and ML-DSA.
+const SIGNATURES: [u16; 24] = [
     0x0403, 0x0503, 0x0603, 0x0807, 0x0808, 0x0804, 0x0805, 0x0806, 0x0809, 0x080a, 0x080b, 0x0401,
-    0x0501, 0x0601, 0x0402, 0x0201, 0x0202, 0x0203,
+    0x0501, 0x0601, 0x0402, 0x0201, 0x0202, 0x0203, 0x081a, 0x081b, 0x081c, 0x0904, 0x0905, 0x0906,
 ];
 /// The offered versions, from TLS 1.3 down to 1.0.
 const VERSIONS: [u16; 4] = [0x0304, 0x0303, 0x0302, 0x0301];
@@ -73,7 +76,7 @@ pub(crate) fn diagnose_handshake_failure<'a>(
         //
         // If neither holds, the first connection was dropped for an unrelated reason.
         Ok(Some(suite)) if is_refused || OTHER_SUITES.contains(&suite) => ClientError::limit(
-            "the server's TLS needs what quorate lacks (such as RSA key exchange, DHE, CBC, P-521)",
+            "the server's TLS needs what quorate lacks (such as RSA key exchange, DHE, CBC, X448)",
             tls::WAY_OUT,
         ),
         Ok(_) | Err(_) => error,

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use quorate_protocol::types::Hash;
 use quorate_system::thread::lock;
-use ring::digest::{Context, SHA256};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName};
 use rustls::pki_types::{SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
@@ -411,8 +411,8 @@ impl Verification<'_> {
         Some(match error {
             Error::UnsupportedSignatureAlgorithmContext(_)
             | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-                "has a signature that quorate cannot verify, such as SHA-1, P-521, ECDSA with \
-                 SHA-512 or RSA-PSS with a long salt"
+                "has a signature that quorate cannot verify, such as SHA-1, Ed448 or RSA-PSS with \
+                 a long salt"
             }
             Error::InvalidSignatureForPublicKey if self.has_unsupported_issuer(leaf) => {
                 "has an RSA key outside of the 2,048 to 8,192 bits that quorate can verify"

@@ -30,8 +30,7 @@ impl Evidence<'_> {
         // the response is not searched, `unsearched` holds the reason.
         let text = String::from_utf8_lossy(&self.answer);
         let bytes_max = expect.searched_bytes_max();
-        let end =
-            (0..=bytes_max.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        let end = text.floor_char_boundary(bytes_max);
         let unsearched =
             if end < text.len() { Some(search_limit(bytes_max)) } else { self.unread.clone() };
 

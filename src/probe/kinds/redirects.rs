@@ -187,7 +187,7 @@ impl<'a> RedirectChain<'a> {
 /// Returns `host` without a leading `www.` and a trailing dot, which do not make it another site.
 pub fn bare_host(host: &str) -> String {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
-    host.strip_prefix("www.").unwrap_or(&host).to_owned()
+    host.trim_prefix("www.").to_owned()
 }
 
 /// Sets the header `name`, replacing all earlier headers of that name.

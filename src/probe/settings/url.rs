@@ -76,7 +76,7 @@ impl Url {
     /// Returns the host, followed by the port unless that is the default port of the scheme.
     pub fn authority(&self) -> String {
         let full = Address { host: &self.host, port: self.port }.for_others();
-        full.strip_suffix(&format!(":{}", usual_port(self.is_https))).unwrap_or(&full).to_owned()
+        full.trim_suffix(&format!(":{}", usual_port(self.is_https))).to_owned()
     }
 
     /// Returns the scheme and the authority, such as `https://example.net:8443`.

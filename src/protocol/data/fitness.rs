@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::outlook::PrintedPosition;
 use crate::data::types::Label;
 
 /// The maximum encoded size of one set of names in a heartbeat. The size of a heartbeat is limited,
@@ -19,12 +20,8 @@ pub struct Fitness {
     pub unfitness: Option<Unfitness>,
     /// The services that the node would run as master, by name.
     pub services: BTreeMap<Label, ServiceFitness>,
-    /// How fresh the node's data is, where higher is fresher. `None` means unknown, and ranks last.
-    pub freshness: Option<u64>,
-    /// The least `freshness` that a successor of this node must have, if there is such a limit (R98).
-    pub floor: Option<u64>,
-    /// The `freshness` of the last write, if something else moves it too (R306).
-    pub last_write: Option<u64>,
+    /// How fresh the node's data is. `None` means unknown, and ranks last.
+    pub position: Option<PrintedPosition>,
 }
 
 /// The known drawbacks of a node as master. They decide whether mastership moves when services
@@ -142,6 +139,11 @@ impl Fitness {
     /// data of unknown freshness.
     pub fn unfit(unfitness: Unfitness) -> Self {
         Self { unfitness: Some(unfitness), ..Self::default() }
+    }
+
+    /// Returns the value of the node's position, where higher is fresher.
+    pub fn freshness(&self) -> Option<u64> {
+        self.position.map(|position| position.value)
     }
 
     pub fn is_fit(&self) -> bool {

@@ -445,8 +445,6 @@ pub struct Handover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
     /// Whether the transfer is forced, so that the successor's data may be older than the master's.
-    /// The flag is sent even if it is false, because the previous release treats a request without
-    /// it as forced.
     #[serde(default, rename = "forced")]
     pub is_forced: bool,
 }

@@ -239,13 +239,19 @@ pub enum PositionService {
 }
 
 /// What a `position` command has printed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct PrintedPosition {
     pub value: u64,
-    /// The least position that a successor must have. It is at most `value`.
+    /// The least position that a successor must have. It is at most `value` (R98).
     pub floor: Option<u64>,
-    /// The position of the last write, if something else moves `value` too. It needs a `floor`.
+    /// The position of the last write, if something else moves `value` too (R306). It needs a `floor`.
     pub last_write: Option<u64>,
+}
+
+impl From<u64> for PrintedPosition {
+    fn from(value: u64) -> Self {
+        Self { value, floor: None, last_write: None }
+    }
 }
 
 impl fmt::Display for PrintedPosition {

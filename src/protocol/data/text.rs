@@ -43,8 +43,7 @@ pub fn without_colors(text: &str) -> String {
 pub fn shortened(mut text: String, limit: usize) -> String {
     if text.len() > limit {
         // Leave room for the dots, and cut between two characters.
-        let end = (0..=limit.saturating_sub(3)).rfind(|end| text.is_char_boundary(*end));
-        text.truncate(end.unwrap_or(0));
+        text.truncate(text.floor_char_boundary(limit.saturating_sub(3)));
         text.push_str("...");
         text.shrink_to_fit();
     }

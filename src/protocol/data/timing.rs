@@ -133,7 +133,7 @@ impl Timing {
 
     /// Returns the preset `auto`: heartbeat 100 ms, and adaptive promises between 1 s and 4 s.
     pub fn auto() -> Self {
-        let adapting = Self::preset(100, 4_000, 500, 20).adapting(Duration::from_secs(3_600));
+        let adapting = Self::preset(100, 4_000, 500, 20).adapting(Duration::from_hours(1));
         adapting.expect("an hour is longer than dead_after")
     }
 
@@ -232,7 +232,7 @@ impl Timing {
             shortest_promise: dead_after,
         };
 
-        let range = Duration::from_millis(200)..=Duration::from_secs(300);
+        let range = Duration::from_millis(200)..=Duration::from_mins(5);
         if !range.contains(&dead_after) {
             return Err(TimingError::DeadAfterOutOfRange);
         }

@@ -32,7 +32,7 @@ pub const PROBATION: Duration = Duration::from_secs(1);
 const RETURNS_MAX: u32 = 3;
 /// Reconnections by a process that a newer process has replaced are counted, to detect that both
 /// are alive. If this much time passes between two of them, the count starts again at one.
-const RETURNS_WITHIN: Duration = Duration::from_secs(60);
+const RETURNS_WITHIN: Duration = Duration::from_mins(1);
 /// How many earlier processes of one node are remembered.
 const FORMER_MAX: usize = 8;
 /// If two processes share an identity, one of them counts as gone once it has not tried to connect

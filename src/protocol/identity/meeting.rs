@@ -40,7 +40,7 @@ use crate::state::selection::preference;
 /// The uptime after which a cluster never gives way to a cluster that was recovered from it by
 /// force. It is enough that one daemon has run for this long, because the cluster has then not just
 /// come back from an outage.
-pub(crate) const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);
+pub(crate) const ESTABLISHED_AFTER: Duration = Duration::from_hours(1);
 /// How long a recovered cluster waits for the old cluster's master to give way. The wait applies
 /// only once the operator has completed the recovery.
 pub(crate) const DECISION_WITHIN: Duration = Duration::from_secs(10);

@@ -44,15 +44,15 @@ pub(crate) const OUTPUT_BYTES_MAX: usize = 300;
 pub const ATTEMPTS_MAX: u8 = 3;
 /// If the record is full, a job may be evicted from it once this long has passed since the end of
 /// the job's last slot.
-const UNUSED_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
+const UNUSED_AFTER: Duration = Duration::from_hours(7 * 24);
 /// The tolerated clock skew. If a time in the record is further ahead of a node's clock than this,
 /// some clock is or was wrong.
-const SKEW_MAX: Duration = Duration::from_secs(600);
+const SKEW_MAX: Duration = Duration::from_mins(10);
 /// The number of slots in a row that may be skipped without an alert (R127).
 const QUIET_SKIPS_MAX: usize = 2;
 /// If a run has lasted this long, every slot that is skipped because of it causes an alert (R127).
-const LONG_RUN: Duration = Duration::from_secs(30 * 60);
-const HOUR: Duration = Duration::from_secs(3600);
+const LONG_RUN: Duration = Duration::from_mins(30);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// The period in which a job starts at most once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

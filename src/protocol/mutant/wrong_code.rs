@@ -43,7 +43,7 @@ pub(crate) fn acting_until(
     state: &NodeState,
     correct: Option<Moment>,
 ) -> Option<Moment> {
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     match broken_rule(state) {
         Some(Rule::StopBeforeExpiry) => Some(renewal.last_sent_at()?.after(HOUR)),

@@ -40,7 +40,7 @@ use crate::state::selection::preference;
 use crate::state::selection::sampling::SAMPLE_WAIT;
 
 /// The longest promise that a follower gives. No valid timing configuration requests more (R28).
-const PROMISE_MAX: Duration = Duration::from_secs(300);
+const PROMISE_MAX: Duration = Duration::from_mins(5);
 
 /// The state of a node that waits for heartbeats, or for its turn to run for election.
 ///

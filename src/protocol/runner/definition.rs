@@ -142,7 +142,7 @@ impl Step {
     /// Returns the unit name of a unit step, without the optional `.service` suffix.
     pub fn unit(&self) -> Option<&str> {
         let Self::Unit { name, .. } = self else { return None };
-        Some(name.strip_suffix(".service").unwrap_or(name))
+        Some(name.trim_suffix(".service"))
     }
 
     /// Whether `other` manages the same resource as this step, even if the two differ in some keys.

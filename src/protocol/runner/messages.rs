@@ -153,9 +153,6 @@ pub struct RunnerReport {
     /// The results of the runner's periodic inspection of the services. They are added outside the
     /// state machine.
     pub examination: Box<RunnerExamination>,
-    /// Whether the runner can list and signal the programs of services. It is set outside the state
-    /// machine. A runner of the previous release does not send it.
-    pub can_signal: bool,
 }
 
 /// The resources that would have to be stopped if the runner died (R250).

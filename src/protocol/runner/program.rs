@@ -56,7 +56,7 @@ impl StopSignal {
     /// Returns the signal with this name, which may be in any case and may begin with `SIG`.
     pub fn named(name: &str) -> Option<Self> {
         let name = name.to_ascii_uppercase();
-        let name = name.strip_prefix("SIG").unwrap_or(&name);
+        let name = name.trim_prefix("SIG");
         Self::NAMED.iter().find(|(known, _)| *known == name).map(|(_, signal)| *signal)
     }
 

@@ -11,7 +11,7 @@ use crate::data::types::Moment;
 use crate::runner::definition::Step;
 
 /// A run that ends sooner than this is short.
-pub const LONG_RUN: Duration = Duration::from_secs(60);
+pub const LONG_RUN: Duration = Duration::from_mins(1);
 /// This many short runs in a row are a warning.
 pub const SHORT_RUNS_MAX: u32 = 5;
 

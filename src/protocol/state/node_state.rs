@@ -43,7 +43,7 @@ use crate::state::selection::sampling::Sampler;
 use crate::state::vote::VoteContext;
 
 /// The minimum interval between alarms of the same kind about the same node.
-const ALARM_INTERVAL: Duration = Duration::from_secs(60);
+const ALARM_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The part of a node that all roles share.
 ///

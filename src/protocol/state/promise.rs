@@ -16,7 +16,7 @@ use crate::state::node_state::NodeState;
 
 /// The minimum interval between two step-downs that the same voter can force on an active master
 /// (R17).
-pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How many times a preferred node's failback delay may be doubled because the node failed soon
 /// after becoming master (R41). The delay also doubles after each unsuccessful failback (see

@@ -1,5 +1,7 @@
 //! Tests for the arithmetic of majorities, leases and timing.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use crate::quorum::{VoteResult, VoteTally, majority, nth_largest};
@@ -85,7 +87,7 @@ fn inconsistent_timing_values_are_rejected() {
     assert_eq!(build(500, 4000, 500, 10_000, 10), Err(TimingError::StaggerOutOfRange));
 
     let late = build(500, 4000, 3000, 10_000, 50);
-    assert!(matches!(late, Err(TimingError::NoTimeToAct { .. })), "{late:?}");
+    assert_matches!(late, Err(TimingError::NoTimeToAct { .. }));
 }
 
 /// Promises: P1

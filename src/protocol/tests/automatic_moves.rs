@@ -15,7 +15,7 @@ use crate::tests::sim::configs::name;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Runs the cluster for `span`, and returns the length of each mastership that ended in that time.
 /// Calls `each_tick` four times per second with the current master and the time for which it has

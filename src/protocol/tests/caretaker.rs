@@ -1,6 +1,8 @@
 //! Tests for the caretaker, which keeps monitoring alive when the master is lost and automatic
 //! failover is off. The caretaker holds the lease, but runs no services (N9).
 
+use std::assert_matches;
+
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -40,7 +42,7 @@ fn with_crashed_master() -> TestCluster {
 /// Asks node `at` to transfer mastership to node `to`, and waits until `to` is master.
 fn transfer(cluster: &mut TestCluster, at: usize, to: usize) {
     let answer = cluster.ask(at, ClientRequest::Transfer { to: Some(configs::name(to)) });
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. });
     cluster.await_master(to);
 }
 
@@ -63,7 +65,7 @@ fn a_caretaker_commits_attachments_until_the_last_master_is_back() {
 
     let document = configs::attach(&cluster.disk(node).accepted, Some(&"record".into()));
     let answer = cluster.ask(node, ClientRequest::Attach { document });
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 
     cluster.restart(A);
     cluster.await_master(A);

@@ -9,7 +9,9 @@ use crate::effects::{ClientReply, ClientRequest, Event, Fitness, StepDownReason}
 use crate::fitness::Unfitness;
 use crate::membership::{Failback, Policy};
 use crate::message::HandoverRefusal;
+use crate::outlook::PrintedPosition;
 use crate::outlook::{KnownLoss, MasterPosition, PositionService, RECIPE_LAG_LIMIT};
+use crate::tests::fitness::{with_last_write, with_position};
 use crate::tests::sim::configs::{self, Customs};
 use crate::tests::sim::history::Fact;
 use crate::types::Term;
@@ -29,7 +31,7 @@ pub(super) fn cluster_at(positions: [u64; 3]) -> TestCluster {
 }
 
 fn set_floor(cluster: &mut TestCluster, position: u64, floor: u64) {
-    let fitness = Fitness { freshness: Some(position), floor: Some(floor), ..Fitness::default() };
+    let fitness = with_position(PrintedPosition { floor: Some(floor), ..position.into() });
     cluster.report_fitness(A, fitness);
     cluster.run_for(SECOND);
 }
@@ -223,7 +225,7 @@ fn a_successor_knows_what_it_lacks_of_the_last_reported_position() {
 fn a_copy_that_lacks_only_what_followed_the_last_write_has_lost_nothing() {
     for (copy, loss) in [(850, None), (840, Some(KnownLoss(10)))] {
         let mut cluster = cluster_at([900, copy, copy]);
-        let own = Fitness { freshness: Some(900), last_write: Some(850), ..Fitness::default() };
+        let own = with_last_write(900, 850);
         cluster.report_fitness(A, own);
         cluster.run_for(SECOND);
 
@@ -257,7 +259,7 @@ fn a_successor_of_a_master_with_older_data_is_compared_with_the_earlier_position
         let losses = losses_logged_by(&mut cluster, C);
         cluster.set_health(B, false);
         cluster.set_fitness(C, false, 100);
-        let fitness = Fitness { freshness: Some(500), ..Fitness::unfit(Unfitness::Broken) };
+        let fitness = Fitness { position: Some(500.into()), ..Fitness::unfit(Unfitness::Broken) };
         cluster.report_fitness(A, fitness);
         cluster.assert_only_acting(A, LONG);
 

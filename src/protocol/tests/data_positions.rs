@@ -11,6 +11,7 @@ use crate::fitness::Unfitness;
 use crate::membership::{Failback, MemberRole, Policy};
 use crate::message::HandoverRefusal;
 use crate::status::{FailoverBlocker, LagLimit};
+use crate::tests::fitness::with_last_write;
 use crate::tests::sim::configs::{self, Customs, Settings};
 use crate::tests::sim::history::Fact;
 use crate::tests::sim::random::Draw;
@@ -115,7 +116,7 @@ fn the_last_known_position_is_used_if_the_position_command_hangs_or_fails() {
 
         cluster.replica(C).sample_time = sample_time;
         cluster.replica(C).is_failing = is_failing;
-        let last = cluster.status(C).fitness.freshness;
+        let last = cluster.status(C).fitness.freshness();
 
         let lost_at = cluster.now();
         cluster.crash(A);
@@ -134,14 +135,14 @@ fn a_failed_sample_of_a_former_master_does_not_turn_its_own_traffic_into_a_write
     cluster.run_for(SECOND);
     let running = cluster.world.machines[A].node.as_mut().unwrap();
     Arc::make_mut(running).set_position_command(true);
-    let own = Fitness { freshness: Some(900), last_write: Some(850), ..Fitness::default() };
-    cluster.report_fitness(A, own.clone());
+    let own = with_last_write(900, 850);
+    cluster.report_fitness(A, own);
     cluster.run_for(SECOND);
 
     for node in [A, B] {
         cluster.isolate(node);
     }
-    cluster.report_fitness(A, Fitness { freshness: Some(914), ..own });
+    cluster.report_fitness(A, with_last_write(914, 850));
     cluster.await_no_master();
     cluster.report_fitness(A, Fitness::unfit(Unfitness::Broken));
     cluster.set_freshness(B, 850);

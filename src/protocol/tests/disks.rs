@@ -1,6 +1,8 @@
 //! Tests for what must be on disk before a message is sent, and for the effects of a slow, full or
 //! failed disk.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -128,10 +130,10 @@ fn followers_with_full_disks_keep_renewing_the_lease_after_the_timing_is_shorten
     cluster.run_for(Duration::from_secs(1));
 
     let shorter = Timing::LAN;
-    assert!(matches!(
+    assert_matches!(
         cluster.edit_timing(A, shorter),
         ClientReply::Edited(EditOutcome::Committed { .. })
-    ));
+    );
 
     cluster.run_for(shorter.dead_after());
     for node in [B, C] {

@@ -1,6 +1,8 @@
 //! Tests for the replicated cluster configuration (the `Document`): which node may change it, when
 //! a change is committed, and how the change reaches every node.
 
+use std::assert_matches;
+
 use alloc::sync::Arc;
 use core::time::Duration;
 
@@ -58,7 +60,7 @@ fn the_second_of_two_edits_based_on_the_same_revision_is_rejected() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
     let base_revision = cluster.status(A).revision;
-    assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
+    assert_matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. }));
 
     let settings = Settings::plain(Timing::LAN, Failback::Never);
     let document = configs::document(3, settings, 99);
@@ -94,7 +96,7 @@ fn a_node_that_was_isolated_receives_the_new_document_when_it_reconnects() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.isolate(C);
     cluster.run_for(Duration::from_secs(1));
-    assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
+    assert_matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. }));
 
     cluster.heal();
     cluster.await_that("c has committed the edit", |cluster| {
@@ -110,7 +112,7 @@ fn a_voter_without_the_newest_document_is_not_elected_but_fetches_it() {
     cluster.cut(A, B);
     cluster.run_for(Duration::from_secs(1));
 
-    assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
+    assert_matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. }));
     cluster.crash(A);
 
     cluster.await_that("a master is active", |cluster| cluster.acting().is_some());
@@ -131,7 +133,7 @@ fn an_edit_cannot_lower_the_term_that_is_written_in_the_document() {
     };
     Arc::make_mut(&mut document.config).term = Term(70);
     let answer = cluster.ask(A, ClientRequest::Propose { revision, document });
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 
     cluster.await_that("a is master in a term above 70", |cluster| {
         cluster.acting() == Some(A) && cluster.term(A) > Term(70)
@@ -252,7 +254,7 @@ fn a_former_master_rejects_a_late_edit_only_if_it_knows_that_it_never_received_i
     cluster.deliver(A, B, Message::Edit(undecided.clone()));
     cluster.await_master(B);
 
-    assert!(matches!(reply_of_a(&cluster, &committed), Some(EditOutcome::Committed { .. })));
+    assert_matches!(reply_of_a(&cluster, &committed), Some(EditOutcome::Committed { .. }));
     assert_eq!(reply_of_a(&cluster, &undecided), Some(EditOutcome::Unknown));
     let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
     assert_eq!(reply_of_a(&cluster, &late), Some(no_master));
@@ -287,8 +289,9 @@ fn the_timing_can_be_lengthened_only_in_steps_that_fit_into_the_current_lease() 
     // edit shortens it back to the LAN timing in a single step.
     for timing in [timing_with(1_000), timing_with(3_000), Timing::DEFAULT, Timing::LAN] {
         let answer = cluster.edit_timing(A, timing);
-        assert!(
-            matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })),
+        assert_matches!(
+            answer,
+            ClientReply::Edited(EditOutcome::Committed { .. }),
             "{timing:?} {answer:?}"
         );
         cluster.assert_only_acting(A, Duration::from_secs(20));
@@ -307,7 +310,7 @@ fn slow_links_do_not_prevent_an_edit_that_leaves_timing_and_members_unchanged() 
     cluster.run_for(Duration::from_secs(10));
 
     let answer = cluster.edit_timing(A, Timing::DEFAULT);
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 }
 
 /// Promises: P7
@@ -322,9 +325,9 @@ fn a_timing_that_is_too_tight_for_the_network_latency_is_rejected() {
     cluster.run_for(Duration::from_secs(5));
 
     let answer = cluster.edit_timing(A, tight);
-    assert!(
-        matches!(answer, ClientReply::Edited(EditOutcome::Rejected(Rejection::TooFarApart { .. }))),
-        "{answer:?}"
+    assert_matches!(
+        answer,
+        ClientReply::Edited(EditOutcome::Rejected(Rejection::TooFarApart { .. }))
     );
     cluster.assert_only_acting(A, Duration::from_secs(5));
 }
@@ -341,14 +344,14 @@ fn a_node_acknowledges_a_document_that_it_does_not_understand_but_does_not_lead(
     let mut document = configs::document(3, settings, 99);
     Arc::make_mut(&mut document.config).is_understood = false;
     let answer = cluster.ask(A, ClientRequest::Propose { revision, document });
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 
     // The committed configuration is marked as one that this version of quorate does not
     // understand. No node may become master with it, so neither a transfer nor a failover finds a
     // new master.
     cluster.run_for(Duration::from_secs(1));
     let answer = cluster.ask(A, ClientRequest::Transfer { to: None });
-    assert!(matches!(answer, ClientReply::HandoverRefused(_)), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandoverRefused(_));
 
     cluster.crash(A);
     cluster.run_for(Duration::from_secs(20));

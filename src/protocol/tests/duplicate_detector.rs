@@ -101,6 +101,6 @@ fn delayed_hellos_that_are_hours_apart_are_not_reported_as_a_duplicate() {
 
     for instance in [1, 2, 1, 2, 1, 2] {
         assert_eq!(fixture.hello_from(instance), HelloVerdict::Returned);
-        fixture.advance(Duration::from_secs(3_600));
+        fixture.advance(Duration::from_hours(1));
     }
 }

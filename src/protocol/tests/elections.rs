@@ -78,7 +78,7 @@ fn an_isolated_follower_elects_no_master_and_keeps_its_term() {
     cluster.isolate(C);
     let before = cluster.disk(C).term;
 
-    cluster.run_for(Duration::from_secs(300));
+    cluster.run_for(Duration::from_mins(5));
     assert_eq!(cluster.disk(C).term, before);
     assert_eq!(cluster.status(C).master, None);
 

@@ -1,6 +1,8 @@
 //! Tests that mastership avoids a node with a known problem, such as a service that failed there.
 //! The node is tried again only on an operator's request or during an outage (R41, R177).
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::fitness::{
@@ -16,7 +18,7 @@ use crate::tests::sim::configs::name;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Returns the report of a fit node whose service `web` is in the given state.
 pub(super) fn with_web(web: ServiceFitness) -> Fitness {
@@ -36,7 +38,7 @@ pub(super) fn before_a_failback(mut cluster: TestCluster) -> TestCluster {
     cluster.edit(A, Failback::After(SECOND * 5));
     cluster.run_for(SECOND);
 
-    assert!(matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. }));
+    assert_matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. });
     cluster
 }
 
@@ -87,7 +89,7 @@ fn a_transfer_goes_to_a_node_with_a_failed_run_only_if_it_names_that_node() {
     let refused = ClientReply::HandoverRefused(HandoverRefusal::Unhealthy);
     assert_eq!(cluster.ask(A, ClientRequest::Transfer { to: None }), refused);
     assert_eq!(cluster.ask(A, transfer(C)), refused);
-    assert!(matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. }));
+    assert_matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. });
 }
 
 /// R177

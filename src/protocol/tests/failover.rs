@@ -18,7 +18,7 @@ use crate::timing::Timing;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Returns a cluster with an active master. Each daemon records when it is master, so that after a
 /// crash, the restarted daemon can release that term.

@@ -5,6 +5,8 @@
 //! rule disabled. They learn which guarantee was violated from the start of the assertion message,
 //! such as P8.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -13,6 +15,7 @@ use crate::effects::{ClientReply, ClientRequest, Input};
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
+use crate::outlook::PrintedPosition;
 use crate::tests::sim::configs::{Customs, name};
 use crate::timing::Timing;
 
@@ -29,7 +32,7 @@ pub(super) fn with_failing_probes(names: &[&str]) -> Fitness {
     let services = names.iter().map(|name| (*name).into()).collect();
     let all = ["cache", "mail", "web"].map(|name| (name.into(), ServiceFitness::default()));
     let unfitness = (!names.is_empty()).then_some(Unfitness::Failing { services });
-    Fitness { unfitness, services: all.into(), freshness: None, floor: None, last_write: None }
+    Fitness { unfitness, services: all.into(), position: None }
 }
 
 /// Returns the fitness of a follower on which the service `cache` crashed while it was master.
@@ -142,7 +145,7 @@ fn a_transfer_and_a_standby_need_only_a_node_that_is_no_worse() {
 
     let refused = ClientReply::HandoverRefused(HandoverRefusal::Unhealthy);
     assert_eq!(cluster.ask(A, transfer(B)), refused);
-    assert!(matches!(cluster.ask(A, transfer(C)), ClientReply::HandedOver { .. }));
+    assert_matches!(cluster.ask(A, transfer(C)), ClientReply::HandedOver { .. });
 
     // When `c` is put on standby, it hands over to `a`, on which the same service fails.
     cluster.run_for(SECOND);
@@ -209,7 +212,7 @@ fn a_leaving_starting_or_partly_failing_master_gets_its_full_time_to_stop() {
 fn a_master_whose_runner_exits_hands_over_immediately_even_right_after_winning() {
     let mut cluster = TestCluster::timed(3, Timing::DEFAULT);
     cluster.run_for(SECOND * 10);
-    assert!(matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. }));
+    assert_matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. });
 
     cluster.run_for(SECOND / 10);
     cluster.report_fitness(B, unfit(Unfitness::Leaving));
@@ -345,4 +348,12 @@ pub(crate) fn break_a_busy_master(mut cluster: TestCluster) {
 #[test]
 fn a_broken_master_stays_while_one_of_its_services_cannot_be_stopped() {
     break_a_busy_master(TestCluster::led_by_a(3));
+}
+
+pub(super) fn with_position(position: PrintedPosition) -> Fitness {
+    Fitness { position: Some(position), ..Fitness::default() }
+}
+
+pub(super) fn with_last_write(value: u64, last_write: u64) -> Fitness {
+    with_position(PrintedPosition { last_write: Some(last_write), ..value.into() })
 }

@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use super::data_defaults::losses_logged_by;
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::effects::{ClientRequest, Fitness};
+use crate::effects::ClientRequest;
 use crate::membership::Failback;
 use crate::outlook::KnownLoss;
+use crate::tests::fitness::with_last_write;
 use crate::tests::sim::configs;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -124,7 +125,7 @@ fn a_fork_outlasts_the_master_that_has_recorded_it() {
 #[test]
 fn a_position_that_moves_without_writes_proves_no_loss() {
     let mut cluster = after_crash(90);
-    let own = Fitness { freshness: Some(95), last_write: Some(95), ..Fitness::default() };
+    let own = with_last_write(95, 95);
     cluster.report_fitness(B, own);
     return_with(&mut cluster, 100);
     cluster.assert_only_acting(B, LONG);
@@ -135,8 +136,7 @@ fn a_position_that_moves_without_writes_proves_no_loss() {
 fn an_idle_standby_that_stays_ahead_in_the_epoch_of_the_master_is_not_forked() {
     let mut cluster = after_crash(100);
     cluster.run_for(SECOND);
-    let position = Some(EPOCH + 200);
-    let own = Fitness { freshness: position, last_write: position, ..Fitness::default() };
+    let own = with_last_write(EPOCH + 200, EPOCH + 200);
     cluster.report_fitness(B, own);
     cluster.run_for(SECOND);
 

@@ -1,5 +1,7 @@
 //! Tests for planned handovers of mastership: how long they take, and when they are refused.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -26,7 +28,7 @@ fn a_transfer_completes_without_waiting_for_the_lease_to_expire() {
     let before = cluster.now();
     let answer = cluster.ask(A, transfer_to(C));
 
-    assert!(matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(C)));
+    assert_matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(C));
     assert!(cluster.now() - before < Timing::LAN.dead_after() / 4, "{:?}", cluster.now() - before);
     cluster.assert_only_acting(C, Duration::from_secs(5));
 }
@@ -38,7 +40,7 @@ fn a_follower_forwards_a_transfer_request_to_the_master() {
     cluster.run_for(Duration::from_secs(1));
 
     let answer = cluster.ask(B, transfer_to(C));
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. });
     cluster.await_master(C);
 }
 
@@ -108,15 +110,15 @@ fn a_transfer_waits_for_an_immediately_preceding_request_to_take_effect() {
     // A transfer that is requested right after an edit waits until the edit has completed.
     cluster.propose_timing(A, Timing::WAN);
     let answer = cluster.ask(A, transfer_to(B));
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "an edit is under way: {answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. }, "an edit is under way: {answer:?}");
     cluster.await_master(B);
 
     // `B` steps down, and stays out of elections for `hold_off`. A transfer to `B` is refused
     // during that time.
-    let hold_off = Duration::from_secs(600);
+    let hold_off = Duration::from_mins(10);
     let reason = StepDownReason::Operator;
     let answer = cluster.ask(B, ClientRequest::StepDown { hold_off, reason });
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. });
     cluster.run_for(Duration::from_secs(2));
     let held_off = ClientReply::HandoverRefused(HandoverRefusal::HeldOff);
     assert_eq!(cluster.ask(C, transfer_to(B)), held_off);
@@ -126,7 +128,7 @@ fn a_transfer_waits_for_an_immediately_preceding_request_to_take_effect() {
     // refusing.
     cluster.client_request(B, ClientRequest::Online { node: configs::name(B) });
     let answer = cluster.ask(C, transfer_to(B));
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "b is electable again: {answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. }, "b is electable again: {answer:?}");
 }
 
 /// Promises: P7, P9
@@ -169,7 +171,7 @@ fn the_other_nodes_wait_for_a_successor_that_is_slow_to_write_its_vote() {
 /// F84
 #[test]
 fn a_successor_whose_disk_hangs_is_replaced_before_the_lease_expires() {
-    let mut cluster = handed_to_a_slow_disk(Duration::from_secs(60));
+    let mut cluster = handed_to_a_slow_disk(Duration::from_mins(1));
     let stopped = cluster.now();
     cluster.await_master(B);
     let gap = cluster.now() - stopped;
@@ -209,7 +211,7 @@ fn a_handover_without_a_named_target_skips_a_node_that_does_not_respond() {
         |cluster| cluster.client_request(A, ClientRequest::Transfer { to: None }),
         |cluster| cluster.set_health(A, false),
         |cluster| {
-            let hold_off = Duration::from_secs(60);
+            let hold_off = Duration::from_mins(1);
             cluster.client_request(
                 A,
                 ClientRequest::StepDown { hold_off, reason: StepDownReason::Operator },
@@ -286,7 +288,7 @@ fn a_master_that_shuts_down_hands_over_even_to_a_node_of_last_resort() {
 
     // The only possible successor is a node that has just stepped down.
     let mut cluster = settled_cluster();
-    let hold_off = Duration::from_secs(600);
+    let hold_off = Duration::from_mins(10);
     cluster.ask(A, ClientRequest::StepDown { hold_off, reason: StepDownReason::HookFailed });
     cluster.await_master(B);
     cluster.crash(C);
@@ -330,10 +332,10 @@ fn a_node_that_stepped_down_leads_again_only_if_no_other_node_can() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
 
-    let hold_off = Duration::from_secs(600);
+    let hold_off = Duration::from_mins(10);
     let answer =
         cluster.ask(A, ClientRequest::StepDown { hold_off, reason: StepDownReason::Operator });
-    assert!(matches!(answer, ClientReply::HandedOver { .. }), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandedOver { .. });
 
     // `A` has stepped down in favour of `B`, and stays out of elections for `hold_off`. So when `B`
     // crashes, `C` takes over.
@@ -368,7 +370,7 @@ fn the_status_reports_the_reason_for_a_step_down() {
 
         cluster.client_request(
             A,
-            ClientRequest::StepDown { hold_off: Duration::from_secs(60), reason },
+            ClientRequest::StepDown { hold_off: Duration::from_mins(1), reason },
         );
 
         cluster.await_no_master();
@@ -390,7 +392,7 @@ fn only_a_failing_hook_or_program_counts_as_giving_up() {
 
         cluster.client_request(
             A,
-            ClientRequest::StepDown { hold_off: Duration::from_secs(60), reason },
+            ClientRequest::StepDown { hold_off: Duration::from_mins(1), reason },
         );
 
         cluster.await_no_master();
@@ -411,7 +413,7 @@ fn a_master_that_loses_its_hook_supervisor_stops_even_without_a_healthy_successo
     // An operator's step-down is refused, because `B` is down and `C` is unhealthy.
     let step_down = |reason| ClientRequest::StepDown { hold_off: Duration::ZERO, reason };
     let answer = cluster.ask(A, step_down(StepDownReason::Operator));
-    assert!(matches!(answer, ClientReply::HandoverRefused(_)), "{answer:?}");
+    assert_matches!(answer, ClientReply::HandoverRefused(_));
     assert_eq!(cluster.acting(), Some(A), "a refused step-down stops nothing");
 
     // `GuardLost` means that the process that supervises the hooks has died. The master must then
@@ -432,7 +434,7 @@ fn a_release_that_reaches_only_one_voter_still_leads_to_a_new_master() {
         cluster.run_for(Duration::from_secs(1));
         cluster.cut_one_way(A, unreachable_voter);
 
-        let hold_off = Duration::from_secs(60);
+        let hold_off = Duration::from_mins(1);
         cluster.client_request(
             A,
             ClientRequest::StepDown { hold_off, reason: StepDownReason::Operator },

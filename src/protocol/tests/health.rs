@@ -2,6 +2,8 @@
 //!
 //! Health changes which node runs for election first. It never bars a node from running.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -113,7 +115,7 @@ fn a_master_does_not_hand_over_to_an_unhealthy_node() {
     assert_eq!(answer, ClientReply::HandoverRefused(HandoverRefusal::Unhealthy));
 
     let answer = cluster.ask(A, ClientRequest::Transfer { to: None });
-    assert!(matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(C)));
+    assert_matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(C));
 }
 
 #[test]

@@ -9,6 +9,8 @@
 //! that function with one protocol rule disabled, and expects it to fail. `sim/killers.txt` lists
 //! the assertion message of each such failure.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -370,10 +372,10 @@ fn a_winner_waits_until_a_holder_has_cleaned_up_or_is_unreachable() {
     for end_wait in ways_to_end_wait {
         let mut cluster = TestCluster::led_by_a(3);
         let mut record = left_by_a(&mut cluster, UndoState::Pending);
-        assert!(matches!(
+        assert_matches!(
             next_step(&cluster, B, &mut record, FenceHook::Absent),
             TakeoverStep::Wait(_)
-        ));
+        );
         assert_eq!(record.awaited, [name(A)].into());
 
         end_wait(&mut cluster);
@@ -394,10 +396,7 @@ fn a_winner_keeps_waiting_for_a_reachable_holder_after_an_optional_fence_fails()
 pub(crate) fn hear_a_stopping_holder(mut cluster: TestCluster) {
     let mut record = left_by_a(&mut cluster, UndoState::Pending);
     let next = next_step(&cluster, B, &mut record, FenceHook::Failed(&fence_policy(Some(1))));
-    assert!(
-        matches!(next, TakeoverStep::Wait(_)),
-        "P9 no winner acts beside a holder that it hears"
-    );
+    assert_matches!(next, TakeoverStep::Wait(_), "P9 no winner acts beside a holder that it hears");
 }
 
 /// R309
@@ -409,8 +408,9 @@ fn a_winner_keeps_waiting_for_an_unreachable_holder_whose_stop_has_failed() {
 pub(crate) fn lose_a_failed_holder(mut cluster: TestCluster) {
     let mut record = left_by_a(&mut cluster, UndoState::Failed);
     lose_a(&mut cluster);
-    assert!(
-        matches!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Wait(_)),
+    assert_matches!(
+        next_step(&cluster, B, &mut record, FenceHook::Absent),
+        TakeoverStep::Wait(_),
         "P9 no winner acts beside a stop that is known to have failed"
     );
 
@@ -503,7 +503,7 @@ fn a_holder_with_a_failed_disk_and_a_failed_stop_is_fenced_or_causes_a_warning()
     let required = fence_policy(None);
     let optional = fence_policy(Some(1));
     assert_eq!(next(FenceHook::Untried(&required)), TakeoverStep::Fence(vec![vec![name(A)]]));
-    assert!(matches!(next(FenceHook::Failed(&required)), TakeoverStep::Wait(_)));
+    assert_matches!(next(FenceHook::Failed(&required)), TakeoverStep::Wait(_));
     assert_eq!(next(FenceHook::Failed(&optional)), TakeoverStep::Act);
 
     // Without a `fence` hook, the winner starts the services, and warns that `A` may not have
@@ -526,10 +526,7 @@ fn a_winner_waits_for_a_holder_with_a_failed_disk_only_for_its_stop_time() {
     fail_disk(&mut cluster, A);
 
     cluster.run_for(SECOND * 28);
-    assert!(matches!(
-        next_step(&cluster, B, &mut record, FenceHook::Absent),
-        TakeoverStep::Wait(_)
-    ));
+    assert_matches!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Wait(_));
 
     cluster.run_for(cluster.status(B).timing.dead_after() + SECOND * 3);
     assert_eq!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Act);
@@ -595,10 +592,7 @@ fn two_holders_whose_stops_have_failed_do_not_hand_over_to_each_other() {
     let mut cluster = TestCluster::led_by_a(3);
     let mut record = left_by_a(&mut cluster, UndoState::Failed);
     report_cleanup(&mut cluster, B, UndoState::Failed(record.term));
-    assert!(matches!(
-        next_step(&cluster, B, &mut record, FenceHook::Absent),
-        TakeoverStep::Wait(_)
-    ));
+    assert_matches!(next_step(&cluster, B, &mut record, FenceHook::Absent), TakeoverStep::Wait(_));
 }
 
 /// R222
@@ -661,7 +655,7 @@ pub(crate) fn replace_a_holder(mut cluster: TestCluster) {
 
     let mut record = old.clone();
     let next = next_step(&cluster, B, &mut record, FenceHook::Failed(&fence_policy(None)));
-    assert!(matches!(next, TakeoverStep::Wait(_)), "P9 a new machine does not clear a holder");
+    assert_matches!(next, TakeoverStep::Wait(_), "P9 a new machine does not clear a holder");
     assert_eq!(with_reports(&cluster, B, |reports| record.unfenced(reports)), [name(A)].into());
 
     with_reports(&cluster, B, |reports| record.confirm(reports, &name(A)));
@@ -675,10 +669,10 @@ pub(crate) fn replace_a_holder(mut cluster: TestCluster) {
     // until an operator confirms that the old machine has cleaned up.
     let mut own = HolderRecord { holders: [(name(B), old.term)].into(), ..old };
     own.storage = [(name(B), StorageId([0xee; 16]))].into();
-    assert!(matches!(
+    assert_matches!(
         next_step(&cluster, B, &mut own, FenceHook::Untried(&fence_policy(None))),
         TakeoverStep::Wait(_)
-    ));
+    );
     assert!(with_reports(&cluster, B, |reports| own.may_confirm(reports, &name(B))));
 }
 

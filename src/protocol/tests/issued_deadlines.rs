@@ -1,6 +1,8 @@
 //! Tests that a deadline stays safe although its supervisor never learns of a later edit, and that
 //! changes of voters wait no longer than this requires (R304).
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -127,7 +129,7 @@ fn set_timing(cluster: &mut TestCluster, timing: Timing) {
 
 #[track_caller]
 fn assert_committed(reply: &ClientReply) {
-    assert!(matches!(reply, ClientReply::Edited(EditOutcome::Committed { .. })), "{reply:?}");
+    assert_matches!(reply, ClientReply::Edited(EditOutcome::Committed { .. }));
 }
 
 /// Returns the wait that a refusal for an earlier lease announces.

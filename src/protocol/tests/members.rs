@@ -1,6 +1,8 @@
 //! Tests membership changes. An edit changes at most one voter, and is refused if it could leave
 //! the cluster without a majority.
 
+use std::assert_matches;
+
 use alloc::sync::Arc;
 use core::time::Duration;
 
@@ -39,7 +41,7 @@ fn refused(answer: &ClientReply) -> &ChangeRefusal {
 }
 
 fn assert_committed(answer: &ClientReply) {
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 }
 
 /// Returns the names of the voters in the cluster configuration that `node` has on disk.
@@ -402,7 +404,7 @@ fn an_edit_that_would_make_the_lease_depend_on_a_deviant_clock_is_refused() {
     cluster.run_clocks_off(C, 30_000);
     cluster.run_for(SECOND * 90);
     let answer = cluster.edit_roles(A, &[V, O, V]);
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Rejected(_))), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Rejected(_)));
     cluster.assert_only_acting(A, SECOND * 5);
 }
 
@@ -418,9 +420,9 @@ fn a_voter_whose_round_trip_is_too_long_for_the_timing_is_not_added() {
     cluster.run_for(SECOND * 5);
 
     let answer = cluster.edit_roles(A, &[V, V]);
-    assert!(
-        matches!(answer, ClientReply::Edited(EditOutcome::Rejected(Rejection::TooFarApart { .. }))),
-        "{answer:?}"
+    assert_matches!(
+        answer,
+        ClientReply::Edited(EditOutcome::Rejected(Rejection::TooFarApart { .. }))
     );
     cluster.assert_only_acting(A, SECOND * 5);
 }

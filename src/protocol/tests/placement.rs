@@ -30,7 +30,7 @@ use crate::outlook::NextStep;
 use crate::tests::sim::configs::{Customs, name};
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 /// All services of the test cluster.
 const ALL: &[&str] = &["cache", "mail", "web"];
 
@@ -468,7 +468,8 @@ fn a_newer_service_file_decides_an_election_only_if_the_data_positions_are_equal
         cluster.run_for(SECOND);
         cluster.edit_customs(A, Customs { policy: Policy::Freshest, ..Customs::PLAIN });
 
-        let with_position = |position, fitness| Fitness { freshness: Some(position), ..fitness };
+        let with_position =
+            |value: u64, fitness| Fitness { position: Some(value.into()), ..fitness };
         let current = all_healthy();
         report(
             &mut cluster,

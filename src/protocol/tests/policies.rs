@@ -3,6 +3,8 @@
 //! Also tests the settings with which operators overrule the policy: automatic failover, standby,
 //! and which nodes count as having complete data.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -99,7 +101,7 @@ fn a_handover_without_a_target_goes_to_the_node_with_the_freshest_data() {
     cluster.set_freshness(A, 7);
     cluster.run_for(LONG);
     let answer = cluster.ask(B, ClientRequest::Transfer { to: None });
-    assert!(matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(A)));
+    assert_matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(A));
 }
 
 /// Promises: P8
@@ -190,7 +192,7 @@ fn without_automatic_failover_no_node_takes_over_until_an_operator_asks() {
     assert_eq!(cluster.acting(), None);
 
     let answer = cluster.ask(B, transfer_to(A));
-    assert!(matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(A)));
+    assert_matches!(answer, ClientReply::HandedOver { ref to, .. } if *to == configs::name(A));
 
     cluster.restart(C);
     cluster.assert_only_acting(A, LONG);
@@ -232,7 +234,7 @@ fn in_maintenance_only_an_operator_moves_mastership_not_health_or_failback() {
 
     let maintenance = Customs { is_automatic: false, ..Customs::PLAIN };
     let answer = cluster.edit_customs(B, maintenance);
-    assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+    assert_matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }));
 
     // During maintenance, neither a failed health check nor the preference for `A` moves
     // mastership. Only a transfer does.

@@ -89,7 +89,7 @@ fn with_failback_disabled_the_preferred_node_does_not_take_mastership_back() {
     cluster.crash(A);
     cluster.await_master(B);
     cluster.restart(A);
-    cluster.assert_only_acting(B, Duration::from_secs(600));
+    cluster.assert_only_acting(B, Duration::from_mins(10));
 }
 
 /// Promises: P8, P7

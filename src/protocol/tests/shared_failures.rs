@@ -262,7 +262,7 @@ fn a_repair_prefers_a_node_without_a_failure_to_an_excused_one_unless_its_data_i
         let mut cluster = TestCluster::led_by_a(3);
         cluster.run_for(SECOND);
         cluster.edit_customs(A, Customs { policy: Policy::Freshest, ..Customs::PLAIN });
-        let at = |position, fitness| Fitness { freshness: Some(position), ..fitness };
+        let at = |value: u64, fitness| Fitness { position: Some(value.into()), ..fitness };
         report(
             &mut cluster,
             [at(5000, all_healthy()), at(position_of_b, excused()), at(1000, third)],

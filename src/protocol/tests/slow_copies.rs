@@ -1,5 +1,7 @@
 //! Tests of moves to a copy that is made now and then, while the master keeps writing (R332).
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -53,7 +55,7 @@ fn a_requested_move_waits_for_the_next_copy_and_loses_nothing() {
             cluster.run_for(SECOND * 2);
 
             let (_, answer) = cluster.world.answers.iter().find(|(id, _)| *id == asked).unwrap();
-            assert!(matches!(answer, ClientReply::HandedOver { .. }), "{answer:?} {pauses:?}");
+            assert_matches!(answer, ClientReply::HandedOver { .. }, "{answer:?} {pauses:?}");
             assert_eq!((cluster.acting(), cluster.status(C).loss), (Some(C), None));
         }
     }
@@ -68,7 +70,7 @@ fn a_copy_that_is_not_being_fed_is_refused_before_anything_stops() {
         let asked_at = cluster.now();
 
         let answer = cluster.ask(A, transfer_to(B));
-        assert!(matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::DataBehind { .. })));
+        assert_matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::DataBehind { .. }));
         assert!(cluster.now() < asked_at + SECOND * answered_within);
         assert_eq!((cluster.acting(), cluster.term(A)), (Some(A), term));
     }
@@ -84,7 +86,7 @@ fn the_master_resumes_if_the_last_copy_does_not_arrive() {
     cluster.run_for(SECOND * 40);
 
     let (_, answer) = cluster.world.answers.iter().find(|(id, _)| *id == asked).unwrap();
-    assert!(matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::FellBehind { .. })));
+    assert_matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::FellBehind { .. }));
     assert_eq!(cluster.acting(), Some(A));
 }
 

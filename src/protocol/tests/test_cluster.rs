@@ -349,7 +349,7 @@ impl TestCluster {
 
     pub(crate) fn set_fitness(&mut self, node: usize, is_healthy: bool, freshness: u64) {
         let unfitness = (!is_healthy).then_some(Unfitness::Broken);
-        let fitness = Fitness { unfitness, freshness: Some(freshness), ..Fitness::default() };
+        let fitness = Fitness { unfitness, position: Some(freshness.into()), ..Fitness::default() };
         self.world.feed(node, Input::Condition(fitness));
     }
 

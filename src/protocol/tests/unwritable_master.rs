@@ -1,6 +1,8 @@
 //! Tests how long a master that cannot write keeps its lease, during which it sends no alerts,
 //! and whether the nodes notice that a disk blocks every commit.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -11,7 +13,7 @@ use crate::tests::sim::configs::{Customs, attach, name};
 use crate::timing::UNWRITABLE_STOP_MAX;
 
 const SECOND: Duration = Duration::from_secs(1);
-const CLEANUP: Duration = Duration::from_secs(600);
+const CLEANUP: Duration = Duration::from_mins(10);
 
 /// Returns a cluster whose master `a` has begun to shut down, and needs ten minutes for that.
 fn stopping(size: usize) -> TestCluster {
@@ -48,7 +50,7 @@ fn a_stop_ends_30_seconds_after_the_disk_has_failed_filled_up_or_stalled() {
         assert!(is_alive(&cluster), "fault {index}");
         cluster.run_for(SECOND * 10);
         assert!(!is_alive(&cluster), "fault {index}");
-        assert!(matches!(cluster.acting(), Some(B | C)), "fault {index}");
+        assert_matches!(cluster.acting(), Some(B | C), "fault {index}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Tests of the rules by which a node grants or refuses its vote. In all of them, the candidate B
 //! requests the vote of A.
 
+use std::assert_matches;
+
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C};
@@ -130,7 +132,7 @@ fn a_promise_expires_only_when_both_clocks_have_reached_its_end() {
     promise.until = NOW;
     promise.until.raw_ns += 1;
     let refused = verdict_with_promise(&promise);
-    assert!(matches!(refused, Err(VoteRefusal::Promised { .. })), "{refused:?}");
+    assert_matches!(refused, Err(VoteRefusal::Promised { .. }));
 
     // Let the promise expire now on both clocks. The vote is then granted.
     promise.until = NOW;

@@ -1,6 +1,7 @@
 //! Tests of how `quorate redis` reads replies, and ranks copies. Its tasks are tested
 //! with real servers, in `tests/lab/contrib/recipes/redis.rs`.
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -71,7 +72,7 @@ fn verdict(node: &str, servers: &str) -> Verdict {
         });
     let own = answers.next().unwrap().unwrap();
     let others: Vec<_> = answers.map(|answer| ("host", answer)).collect();
-    promotion::decide(&own, node, Duration::from_secs(900), None, &others)
+    promotion::decide(&own, node, Duration::from_mins(15), None, &others)
 }
 
 #[test]
@@ -218,7 +219,7 @@ fn a_reply_counts_only_if_it_is_complete() {
     let truncated = (0..role.len()).map(|length| &role[..length]);
     let malformed = ["HTTP/1.1 400\r\n", "$1\r\nab\r\n", "*-2\r\n", "$99999999999999\r\n", "é\r\n"];
     for mut reply in truncated.chain(malformed.map(str::as_bytes)) {
-        assert!(matches!(read_reply(&mut reply), Err(RedisError::Unanswered(_))));
+        assert_matches!(read_reply(&mut reply), Err(RedisError::Unanswered(_)));
     }
 }
 

@@ -28,7 +28,7 @@ use crate::step::StepHost;
 use crate::step::programs::{inherited_variables, without_overridden_defaults};
 
 /// How long a pull or a build may take.
-const FETCH_WITHIN: Duration = Duration::from_secs(3600);
+const FETCH_WITHIN: Duration = Duration::from_hours(1);
 /// The variables that a step gets at its start.
 const START_VARIABLES: [&str; 8] = [
     environment::NODE,

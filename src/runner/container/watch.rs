@@ -35,7 +35,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// The interval at which a question is repeated that has failed, or that has no traces.
 const ASK_EVERY: Duration = Duration::from_secs(15);
 /// The same while Docker does not answer, in case its socket has moved.
-const ASK_RARELY: Duration = Duration::from_secs(300);
+const ASK_RARELY: Duration = Duration::from_mins(5);
 /// The pauses between attempts to fetch an image. Registries limit the rate of pulls.
 const FETCH_PAUSES: Backoff = Backoff::from_secs(15, 300);
 

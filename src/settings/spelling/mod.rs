@@ -302,7 +302,7 @@ fn bare_probe_port(place: &str, key: &Key, node: &YamlNode) -> Option<u16> {
     }
 
     let text = scalar(node);
-    text.strip_prefix(':').unwrap_or(&text).parse().ok()
+    text.trim_prefix(':').parse().ok()
 }
 
 /// Normalizes `node`, a string that is short for a mapping whose keys `inner` declares. This takes

@@ -70,7 +70,7 @@ pub fn clock(text: &str) -> Option<String> {
         None => return None,
     };
     // Drop the seconds if they are zero.
-    let minutes = minutes.strip_suffix(":00").unwrap_or(minutes);
+    let minutes = minutes.trim_suffix(":00");
 
     let hours = hours.parse::<u8>().ok()?;
     let hours = match first_hour {

@@ -142,7 +142,7 @@ pub(super) fn mailbox(_: &str, text: &str) -> Option<String> {
     let address = unwrapped(address);
     // Leave a text such as `a@x.net, Ops <b@x.net>` unchanged, because converting it would drop the
     // first address.
-    (!name.contains('@')).then(|| address.strip_prefix("mailto:").unwrap_or(address).to_owned())
+    (!name.contains('@')).then(|| address.trim_prefix("mailto:").to_owned())
 }
 
 /// Parses a dig-style query such as `example.net MX @192.0.2.53`, and replaces `entries` by its

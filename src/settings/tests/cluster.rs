@@ -39,7 +39,7 @@ fn a_complete_cluster_yaml_is_parsed_into_a_config() {
     assert_eq!(config.generation, 1);
     assert_eq!(config.timing, Timing::DEFAULT);
     assert_eq!(config.election.policy, Policy::LowestId);
-    assert_eq!(config.election.failback, Failback::After(Duration::from_secs(120)));
+    assert_eq!(config.election.failback, Failback::After(Duration::from_mins(2)));
 
     let names: Vec<_> = config.members.all().map(|member| member.id.to_string()).collect();
     assert_eq!(names, ["alpha", "bravo", "charlie"]);
@@ -134,7 +134,7 @@ fn failback_is_a_duration_or_never_or_zero() {
     assert_eq!(failback_of("failback: never, "), Failback::Never);
     assert_eq!(failback_of("failback: 0, "), Failback::After(Duration::ZERO));
     assert_eq!(failback_of("failback: 1m30s, "), Failback::After(Duration::from_secs(90)));
-    assert_eq!(failback_of(""), Failback::After(Duration::from_secs(120)));
+    assert_eq!(failback_of(""), Failback::After(Duration::from_mins(2)));
     assert_refused(&shop_with("failback: 2m", "failback: nevr"), "6:41", &["`never` and 0"]);
 }
 

@@ -58,7 +58,7 @@ fn all_values_of_on_fail_and_argv_and_the_extreme_limits_are_accepted() {
     }
 
     let largest = hooks("{timeout: 10m, retries: 10}");
-    assert_eq!((largest.timeout, largest.retries), (Duration::from_secs(600), 10));
+    assert_eq!((largest.timeout, largest.retries), (Duration::from_mins(10), 10));
     assert_eq!(hooks("{retries: 0, timeout: 1s}").retries, 0);
 }
 

@@ -53,8 +53,8 @@ fn full() -> NodeSettings {
         }),
         position: Some(PositionProbe {
             command: strings(&["/bin/position"]),
-            interval: Duration::from_secs(3600),
-            timeout: Duration::from_secs(3600),
+            interval: Duration::from_hours(1),
+            timeout: Duration::from_hours(1),
         }),
         http: HttpSettings {
             listen: HttpListen::At("[::1]:80".into()),

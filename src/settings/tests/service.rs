@@ -1,5 +1,7 @@
 //! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
+use std::assert_matches;
+
 use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_settings::main_service::MainDefinition;
 use quorate_settings::service::{self, Service, Step};
@@ -128,7 +130,7 @@ fn a_repeated_key_or_another_kind_of_step_begins_the_next_item() {
     assert_eq!(service.addresses.len(), 3);
     let shown: Vec<_> = service.run.iter().map(Step::to_string).collect();
     assert_eq!(shown, ["/bin/up", "unit nginx", "/bin/worker"]);
-    assert!(matches!(&service.run[2], Step::Command { user: Some(user), .. } if user == "shop"));
+    assert_matches!(&service.run[2], Step::Command { user: Some(user), .. } if user == "shop");
     assert_eq!((service.checks.len(), service.checks[0].fails), (1, 5));
 }
 

@@ -280,7 +280,7 @@ fn line_start(text: &str, at: usize) -> usize {
 /// `at` on that line.
 fn line_end(text: &str, at: usize) -> Result<usize, YamlEditError> {
     let rest = text[at..].split('\n').next().unwrap_or_default();
-    let rest = rest.strip_suffix('\r').unwrap_or(rest);
+    let rest = rest.trim_suffix('\r');
     let behind = rest.trim_start_matches([' ', '\t']);
     if !behind.is_empty() && !behind.starts_with('#') {
         return Err(UNUSUAL);

@@ -47,7 +47,7 @@ use crate::{identity, load_state};
 /// minutes is at least twice the longest possible promise, including clock drift.
 const PROMISE_LOOKBACK_MS: u64 = 600_000;
 /// The tolerated difference between the clocks of two machines.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(60);
+const CLOCKS_DIFFER: Duration = Duration::from_mins(1);
 
 /// A surviving state or backup of the old cluster.
 pub(super) struct Survivor {

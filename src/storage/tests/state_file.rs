@@ -7,6 +7,7 @@
 //! The sample record `alone()` is the first state of a single-node cluster, and `later` returns the
 //! record that follows a given one. Many tests make a write fail by renaming the directory.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::sync::{Arc, Mutex};
@@ -332,7 +333,7 @@ fn a_failed_write_is_reported_to_the_core_with_an_error_message() {
     store.run(&records, &listener, || DiskRole::Voter, |_| {});
 
     let inputs = listener.0.lock().unwrap();
-    assert!(matches!(&inputs[..], [Input::PersistFailed { error }] if error.contains("is gone")));
+    assert_matches!(&inputs[..], [Input::PersistFailed { error }] if error.contains("is gone"));
 }
 
 #[test]

@@ -55,7 +55,7 @@ use std::time::Duration;
 
 use quorate_protocol::types::Moment;
 use rustix::event::{PollFd, PollFlags};
-use rustix::fs::{FlockOperation, OFlags, flock};
+use rustix::fs::OFlags;
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
@@ -238,7 +238,7 @@ impl<'a> HookSupervisor<'a> {
     fn acquire_lock(&mut self, lock: &File) -> bool {
         // Retry quickly at first and more slowly later, as when waiting for killed processes.
         let mut backoff = KillBackoff::default();
-        while flock(lock, FlockOperation::NonBlockingLockExclusive).is_err() {
+        while lock.try_lock().is_err() {
             let now = crate::now();
             let pause = backoff.pause(now);
             if backoff.is_report_due(now) {

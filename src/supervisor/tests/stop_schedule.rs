@@ -123,7 +123,7 @@ fn a_grace_period_can_bring_the_kill_forward_but_never_delays_it() {
     assert_eq!(schedule.next_action(at(100)), StopAction::Ask);
     assert_eq!(schedule.next_action(at(300)), StopAction::Kill);
 
-    let mut schedule = StopSchedule::new(at(1_000), at(1_500), Some(Duration::from_secs(60)));
+    let mut schedule = StopSchedule::new(at(1_000), at(1_500), Some(Duration::from_mins(1)));
     assert_eq!(schedule.next_action(at(1_000)), StopAction::Ask);
     assert_eq!(schedule.next_action(at(1_500)), StopAction::Kill);
 }

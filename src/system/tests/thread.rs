@@ -32,7 +32,7 @@ fn cached_threads_are_reused_and_jobs_never_wait_for_each_other() {
             THREADS.run(job).unwrap();
         }
 
-        let timeout = std::time::Duration::from_secs(60);
+        let timeout = std::time::Duration::from_mins(1);
         let round: Vec<_> = (0..12).map(|_| receiver.recv_timeout(timeout).unwrap()).collect();
         let is_reused = round.iter().any(|id| seen.contains(id));
         seen.extend(round);

@@ -50,7 +50,7 @@ fn the_timer_fires_when_the_boot_clock_reaches_its_expiry() {
 #[test]
 fn rearming_the_timer_replaces_its_previous_expiry() {
     let timer = BootTimer::new().unwrap();
-    timer.arm(Some(clock::now().after(Duration::from_secs(3_600)).boot_ns));
+    timer.arm(Some(clock::now().after(Duration::from_hours(1)).boot_ns));
     timer.arm(Some(1));
     timer.wait().unwrap();
 }

@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 use std::io;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use quorate_settings::operators::Operator;
 use quorate_settings::password::{DIGEST_BYTES, HashScheme, MEMORY_KIB_MAX, PasswordHash};
-use ring::digest::{SHA256, digest};
-use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 
 pub(crate) const SALT_BYTES: usize = 16;
 

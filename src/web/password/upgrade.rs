@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use log::Level;
 use quorate_node::control::Control;
 use quorate_protocol::durable::Document;
@@ -21,7 +22,6 @@ use quorate_system::logger::repeated;
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::attachment;
 use quorate_wire::control::Response;
-use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::SALT_BYTES;

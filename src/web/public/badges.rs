@@ -19,7 +19,7 @@ const PADDING: usize = 6;
 /// Returns the badge for `path`, which is `badge.svg` for the whole page or `badge/KIND/NAME.svg`
 /// for one check.
 pub(super) fn find(status: &PublicStatus, path: &str) -> Option<HttpResponse> {
-    let path = path.strip_prefix("badge")?.strip_suffix(".svg")?;
+    let path = path.strip_circumfix("badge", ".svg")?;
     if path.is_empty() {
         return Some(badge("status", state_value(status.state())));
     }

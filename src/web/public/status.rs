@@ -27,7 +27,7 @@ use crate::public::incidents::{self, PublicIncident};
 const DAYS: u64 = 365;
 /// The number of days that the fields `down_ms` and `uptime_ppm` of `status.json` cover.
 const RECENT_DAYS: usize = 90;
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 /// How many days in advance a maintenance window is announced.
 const ANNOUNCED_DAYS: u32 = 7;
 

@@ -1,5 +1,7 @@
 //! Tests of frames, the hello handshake and the state file.
 
+use std::assert_matches;
+
 use super::*;
 use test_common::sample::identity;
 
@@ -42,7 +44,7 @@ fn frames_are_reassembled_from_single_bytes() {
         }
     };
 
-    assert!(matches!(end, FrameError::Ended), "{end}");
+    assert_matches!(end, FrameError::Ended, "{end}");
     let hello = Frame { class: Class::Hello, payload: b"hi".to_vec() };
     assert_eq!(found, [hello, Frame { class: Class::Message, payload: b"there".to_vec() }]);
 }
@@ -52,7 +54,7 @@ fn a_stream_that_ends_inside_a_frame_is_cut_short() {
     let bytes = framed(Class::Message, b"there");
     for end in 1..bytes.len() {
         let outcome = Frames::default().read(&mut &bytes[..end]);
-        assert!(matches!(outcome, Err(FrameError::CutShort)), "{end}: {outcome:?}");
+        assert_matches!(outcome, Err(FrameError::CutShort), "{end}: {outcome:?}");
     }
 }
 
@@ -64,8 +66,9 @@ fn a_frame_length_out_of_range_is_rejected_before_memory_is_allocated() {
         for length in [0, u32::MAX, (2 << 20), 1 << 31] {
             let [a, b, c, d] = u32::to_be_bytes(length);
             let outcome = Frames::default().read(&mut &[class, a, b, c, d][..]);
-            assert!(
-                matches!(outcome, Err(FrameError::Empty | FrameError::TooLong { .. })),
+            assert_matches!(
+                outcome,
+                Err(FrameError::Empty | FrameError::TooLong { .. }),
                 "{length}: {outcome:?}"
             );
         }
@@ -78,7 +81,7 @@ fn a_frame_length_out_of_range_is_rejected_before_memory_is_allocated() {
     }
 
     let unknown = Frames::default().read(&mut &b"GET / HTTP/1.1"[..]);
-    assert!(matches!(unknown, Err(FrameError::UnknownClass(b'G'))));
+    assert_matches!(unknown, Err(FrameError::UnknownClass(b'G')));
 }
 
 /// Returns the hello of the sample node `alpha`.
@@ -106,7 +109,7 @@ fn a_hello_without_a_common_version_is_rejected_with_both_version_ranges() {
 
     let beyond = Hello::decode(br#"{"version":3,"newest":7,"cluster":[]}"#).unwrap_err();
     assert!(beyond.to_string().contains("protocol versions 3 to 7"), "{beyond}");
-    assert!(matches!(Hello::decode(b"{}"), Err(HelloError::Malformed(_))));
+    assert_matches!(Hello::decode(b"{}"), Err(HelloError::Malformed(_)));
 }
 
 #[test]
@@ -146,13 +149,13 @@ fn a_peer_is_refused_only_if_its_release_is_too_old_or_unknown() {
         Hello::decode(&theirs.encode()).unwrap().fits(&hello(), &id("alpha"))
     };
 
-    for release in ["1.3.0", "1.3.7", "1.10.0", "2.0.0", "2.0.0-rc.1", "10.0.0"] {
+    for release in ["2.0.0", "2.0.7", "2.10.0", "2.1.0-rc.1", "10.0.0"] {
         assert_eq!(fits(Some(release)), Ok(()), "{release}");
     }
-    for release in [Some("1.2.9"), Some("1.0.0"), Some("0.12.0"), Some("2"), Some("new"), None] {
+    for release in [Some("1.3.0"), Some("1.10.0"), Some("0.12.0"), Some("2"), Some("new"), None] {
         let error = fits(release).unwrap_err();
         assert_eq!(error, HelloError::OldRelease(release.map(str::to_owned)));
-        assert!(error.to_string().contains("upgrade all nodes to 1.3.0 first"), "{error}");
+        assert!(error.to_string().contains("upgrade all nodes to 2.0.0 first"), "{error}");
     }
 }
 
@@ -163,17 +166,6 @@ fn news_of_a_forced_recovery_counts_although_the_peer_is_too_old() {
     let theirs = Hello { release: Some("1.2.0".into()), cluster, generation: 2, ..hello() };
     let error = theirs.with_formers([hello().cluster]).fits(&hello(), &id("alpha"));
     assert_eq!(error, Err(HelloError::Recovered { theirs: cluster, generation: 2 }));
-}
-
-/// Without these fields, the previous release mutes its alerts about nodes, and counts the sender as
-/// unhealthy.
-#[test]
-fn a_hello_announces_every_feature_that_the_previous_release_looks_for() {
-    let sent: serde_json::Value = serde_json::from_slice(&hello().encode()).unwrap();
-    assert_eq!([&sent["version"], &sent["level"]], [1, 4]);
-    for flag in ["hears_progress", "deltas", "patches", "callbacks", "findings"] {
-        assert_eq!(sent[flag], true, "{flag}");
-    }
 }
 
 #[test]
@@ -232,7 +224,7 @@ fn a_truncated_or_extended_state_file_is_rejected() {
     let bytes = record::encode(&durable());
     for end in 0..bytes.len() {
         let error = read_state(&bytes[..end]).unwrap_err();
-        assert!(matches!(error, RecordError::Truncated | RecordError::Corrupt), "{end}: {error}");
+        assert_matches!(error, RecordError::Truncated | RecordError::Corrupt, "{end}: {error}");
     }
 
     let longer = [&bytes[..], b"\n"].concat();
@@ -271,8 +263,8 @@ fn invalid_content_with_a_correct_checksum_is_reported_as_malformed() {
     // from term 7.
     wrong.accepted.position.term = Term(7);
     let outcome = read_state(&record::encode(&wrong));
-    assert!(matches!(outcome, Err(RecordError::Malformed(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(RecordError::Malformed(_)));
 
     let nonsense = format!("quorate-state 1 {}\n{{}}\n", hash_of(b"{}\n"));
-    assert!(matches!(read_state(nonsense.as_bytes()), Err(RecordError::Malformed(_))));
+    assert_matches!(read_state(nonsense.as_bytes()), Err(RecordError::Malformed(_)));
 }

@@ -63,6 +63,13 @@ fn the_older_records_list_the_nodes_to_fence_or_to_warn_about() {
 }
 
 #[test]
+fn the_record_of_holders_is_trusted_without_the_older_records() {
+    let record = record_after_failover(true);
+    let document = with_named(&document("cluster: shop"), "holders", &record).unwrap();
+    assert_eq!(read(&document), Ok(record));
+}
+
+#[test]
 fn changes_by_an_older_master_take_precedence_and_confirmations_are_kept() {
     // Node c runs an older release and becomes master in term 7. It updates the `fence` record, but
     // not the `holders` record, which its release does not know.

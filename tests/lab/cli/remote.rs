@@ -1,5 +1,6 @@
 //! Tests remote administration with `--host`: operator keys, permissions, revocation and limits.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -261,7 +262,7 @@ fn only_an_administrator_chooses_what_the_nodes_probe() {
     let text = admin.ask("alpha", "show").printed() + &check;
     let request = MonitorRequest::Probe("own".to_owned(), Some(text.clone()));
     let answer = client::ask::<Response>(&operator.alpha(), &Request::from(request), PATIENCE);
-    assert!(matches!(answer, Err(ClientError::Forbidden(_))), "{answer:?}");
+    assert_matches!(answer, Err(ClientError::Forbidden(_)));
 
     let file = cluster.place().join("checks.yaml");
     fs::write(&file, check).unwrap();
@@ -298,7 +299,7 @@ fn an_edit_with_a_guessed_secret_is_refused_even_if_the_guess_is_right() {
     for guess in ["the-wrong-token", "the-right-token"] {
         let request = Request::Edit { revision, body: before.clone() + &with(guess) };
         let answer = client::ask::<Response>(&operator.alpha(), &request, PATIENCE);
-        assert!(matches!(answer, Err(ClientError::Forbidden(_))), "{guess}: {answer:?}");
+        assert_matches!(answer, Err(ClientError::Forbidden(_)), "{guess}: {answer:?}");
     }
 
     for line in ["check pause job", "check resume job", "standby alpha"] {
@@ -322,7 +323,7 @@ fn even_an_administrator_cannot_hold_a_lease_or_run_local_commands_remotely() {
         Request::SetPosition { position: 1 },
     ] {
         let answer = client::ask::<Response>(&anna.alpha(), &request, PATIENCE);
-        assert!(matches!(answer, Err(ClientError::Forbidden(_))), "{request:?}: {answer:?}");
+        assert_matches!(answer, Err(ClientError::Forbidden(_)), "{request:?}: {answer:?}");
     }
 }
 
@@ -342,7 +343,7 @@ fn sessions_are_limited_for_each_key_and_end_when_it_is_revoked() {
     anna.ask("alpha", "operator remove ben").printed();
     for mut session in sessions {
         let end = std::iter::repeat_with(|| session.receive()).find_map(Result::err);
-        assert!(matches!(end, Some(ClientError::Disconnected(..))), "{end:?}");
+        assert_matches!(end, Some(ClientError::Disconnected(..)));
     }
     ben.ask("alpha", "status").refused(77, &["revoked"]);
     anna.ask("alpha", "operator remove ben").refused(0, &["nothing was revoked"]);

@@ -27,7 +27,7 @@ fn a_voter_that_is_cut_off_from_the_master_sends_alerts_with_the_help_of_a_peer(
 
         // Cut the link between the master and `sender`, by making the relay delay their traffic by
         // at least an hour in both directions.
-        let hour = std::time::Duration::from_secs(3600);
+        let hour = std::time::Duration::from_hours(1);
         for (from, to) in [(master, sender), (sender, master)] {
             relay.delay(index(from), index(to), hour..hour * 2);
         }

@@ -150,7 +150,7 @@ fn after_a_switch_failure_each_node_reports_the_stopped_service_within_a_minute(
     }
     let began = now();
     let alerts = NODES.map(|node| scene.message(&format!("{node} has lost")));
-    assert!(now() - began < Duration::from_secs(60));
+    assert!(now() - began < Duration::from_mins(1));
 
     scene.network.heal();
     let recovery = outline(&scene.message("the cluster was down"));
@@ -168,7 +168,7 @@ fn after_a_power_cut_of_all_nodes_one_message_reports_the_length_of_the_outage()
         for file in ["state", "unfinished"].map(|name| File::open(node.state().join(name)).unwrap())
         {
             let written = file.metadata().unwrap().modified().unwrap();
-            file.set_modified(written - Duration::from_secs(3600)).unwrap();
+            file.set_modified(written - Duration::from_hours(1)).unwrap();
         }
     }
 

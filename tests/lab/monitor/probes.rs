@@ -9,6 +9,7 @@ mod dns;
 mod docker;
 mod domains;
 mod http;
+mod key_exchange;
 mod limits;
 mod local;
 mod mariadb;

@@ -1,6 +1,7 @@
 //! Tests of the file descriptors and limits that the daemon or `quorate run` inherits: which child
 //! processes receive them, and which do not.
 
+use std::assert_matches;
 use std::fs::{self};
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
@@ -84,7 +85,7 @@ fn the_daemon_does_not_keep_descriptors_that_a_client_sends_with_a_request() {
         assert_eq!(sent, Ok(request.len()));
 
         let answer = control_frame::read(&mut stream);
-        assert!(matches!(answer, Ok(Response::Status(_))), "{answer:?}");
+        assert_matches!(answer, Ok(Response::Status(_)));
         assert!(!has_mark_open(alpha.pid()));
     }
 }

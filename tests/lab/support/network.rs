@@ -209,6 +209,8 @@ impl Network {
 
     /// Drops the packets from machine `from` to machine `to` that are longer than `bytes`.
     pub(crate) fn narrow(&self, from: usize, to: usize, bytes: u32) {
+        // A virtual link would pass several segments as one packet, unlike a real one.
+        must(&self.machines[from].prefix, "ip link set wire gso_max_segs 1");
         let large = format!("ip saddr {} meta length > {bytes} drop", address(from));
         must(&self.machines[to].prefix, &format!("nft add rule inet cut input {large}"));
     }

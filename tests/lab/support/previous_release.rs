@@ -7,9 +7,9 @@ use crate::support::command::run;
 use crate::support::skipping::skip;
 
 /// The release from which contrib/doc/upgrade.md promises a rolling upgrade.
-pub(crate) const PREVIOUS: &str = "1.3.0";
+pub(crate) const PREVIOUS: &str = "2.0.0";
 /// The newest release that is refused as a peer.
-pub(crate) const TOO_OLD: &str = "1.2.0";
+pub(crate) const TOO_OLD: &str = "1.3.0";
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previous-release");
 /// The script's exit code if the release has not been built, or if git does not have its commit.

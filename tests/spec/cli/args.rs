@@ -115,8 +115,8 @@ fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
 
     // A job has defaults of its own: it waits for ten minutes, and runs once per minute.
     let job = command("run --once db.dump -- ls");
-    assert_eq!(job.timeout, WaitLimit::Limited(Duration::from_secs(600)));
-    assert_eq!(job.job.map(|job| job.per), Some(Duration::from_secs(60)));
+    assert_eq!(job.timeout, WaitLimit::Limited(Duration::from_mins(10)));
+    assert_eq!(job.job.map(|job| job.per), Some(Duration::from_mins(1)));
 
     assert_usage_errors(
         "usage/run",

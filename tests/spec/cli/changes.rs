@@ -43,7 +43,7 @@ fn node_commands_parse_the_node_its_new_values_and_the_change_flags() {
         transfer: true,
         force: true,
         keeps_overrides: false,
-        timeout: Duration::from_secs(60),
+        timeout: Duration::from_mins(1),
         format: Format::Json,
     };
     let line = "node remove --dry-run --transfer --force --wait 1m --json bravo";
@@ -75,7 +75,7 @@ fn a_new_node_is_an_observer_unless_a_role_is_given() {
 
 #[test]
 fn standby_and_maintenance_take_an_optional_duration() {
-    let hour = Duration::from_secs(3600);
+    let hour = Duration::from_hours(1);
     assert_eq!(options("standby bravo", maintenance::standby), Change::Standby(bravo(), None));
     assert_eq!(
         options("standby bravo --for 1h", maintenance::standby),

@@ -1,6 +1,7 @@
 //! Fuzz target for the control socket's requests, responses and frames. Any input must give either
 //! a value that survives a round trip, or a printable error.
 
+use std::assert_matches;
 use std::fmt::Debug;
 
 use quorate_wire::control::{CONTROL_FRAME_MAX, Request, Response};
@@ -108,7 +109,7 @@ fn check_one<T: Serialize + DeserializeOwned + PartialEq + Debug>(frame: &[u8]) 
 
     let truncated = &again[..again.len() - 1];
     let outcome = control_frame::read::<T>(&mut &truncated[..]);
-    assert!(matches!(outcome, Err(ControlFrameError::Stream(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(ControlFrameError::Stream(_)));
     true
 }
 

@@ -339,7 +339,7 @@ impl Harness {
     /// Advances the clock to the time of the node's next tick, but by at most ten minutes.
     fn advance_to_timer(&mut self) {
         let wait = self.wake_at.map_or(Duration::ZERO, |wake_at| wake_at.held_since(self.now));
-        self.advance_clock(wait.min(Duration::from_secs(600)), Duration::ZERO);
+        self.advance_clock(wait.min(Duration::from_mins(10)), Duration::ZERO);
     }
 
     /// Advances the clock by up to two seconds. In one case out of four, the machine is also

@@ -1,6 +1,7 @@
 //! Fuzz target for the replies of Redis: the protocol (RESP), the text of INFO, and the value of
 //! the key of the epoch. A reply must be read to its end and no further, however it arrives.
 
+use std::assert_matches;
 use std::io::BufReader;
 
 use quorate_redis::client::{RedisError, read_reply};
@@ -40,7 +41,7 @@ fn check(bytes: &[u8]) -> bool {
     let length = bytes.len() - rest.len();
     assert_eq!(read_reply(&mut &bytes[..length]), reply);
     for end in [length / 2, length - 2, length - 1] {
-        assert!(matches!(read_reply(&mut &bytes[..end]), Err(RedisError::Unanswered(_))));
+        assert_matches!(read_reply(&mut &bytes[..end]), Err(RedisError::Unanswered(_)));
     }
     true
 }

@@ -30,7 +30,7 @@ pub struct BeatPolicy {
 
 impl Default for BeatPolicy {
     fn default() -> Self {
-        Self { schedule: None, run_max: Duration::from_secs(3600), is_run_max_stated: false }
+        Self { schedule: None, run_max: Duration::from_hours(1), is_run_max_stated: false }
     }
 }
 

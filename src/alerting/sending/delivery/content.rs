@@ -15,7 +15,7 @@ use crate::record::{BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage
 
 /// How long a resolved alert keeps being resent. Alertmanager expects this of its clients (see
 /// `docs/alerts_api.md` in its repository).
-const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
+const RESOLVED_REFRESHED_FOR: Duration = Duration::from_mins(5);
 
 /// Builds the content of the pending message `open`. Every voter derives the same content from the
 /// committed record (N8).

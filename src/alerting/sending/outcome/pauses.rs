@@ -26,7 +26,7 @@ use crate::record::Retry;
 ///
 /// It also caps the pause between these retries. The pauses are long, because providers block
 /// clients that keep repeating rejected requests (<https://pushover.net/api#friendly>).
-const RETRY_REJECTED_FOR: Duration = Duration::from_secs(15 * 60);
+const RETRY_REJECTED_FOR: Duration = Duration::from_mins(15);
 /// The pause after the first failure. It doubles with each further failure, up to a cap (N3).
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest retry pause while the failures are recent. The limit rises to `PAUSE_MAX` as the
@@ -34,7 +34,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_SHORT: Duration = Duration::from_secs(30);
 /// The longest pause between two retries. It is reached once the failures have gone on for a long
 /// time.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 /// The pauses, in minutes, between the resends of a notice to which the provider keeps giving no
 /// response. They apply after the first few attempts, which have no pause. If the last resend gets
 /// no response either, the notice is given up.

@@ -49,7 +49,7 @@ use crate::time::Now;
 /// The pause after the first failed attempt. The pause doubles with each further failure.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// The longest pause between two attempts, unless the provider requests a longer one.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_mins(1);
 /// Once the provider has left this many attempts unanswered, the message is assumed to have been
 /// delivered, and is not sent again.
 const UNANSWERED_MAX: u32 = 3;

@@ -385,13 +385,13 @@ impl Run {
             run.run_for(10);
             run.world.edit(|config| {
                 *config = original.clone();
-                config.definitions.checks.get_mut(&name).unwrap().target = target;
+                config.definitions.checks.get_mut(&name).unwrap().target = Some(target);
             });
             run.run_for(10);
             past(&run.world.committed)
         };
 
-        let own_target = original.definitions.checks[&name].target;
+        let own_target = original.definitions.checks[&name].target.unwrap();
         let (other_history, other_incidents) = replace(self, own_target + 1, 0);
         assert!(other_history != history && other_incidents == 0, "another target has no past");
 

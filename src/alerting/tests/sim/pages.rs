@@ -297,7 +297,7 @@ impl Run {
     fn reboot_a_rarely_probed_target(&mut self) {
         let every = self.pick(900..1800);
         self.edit_shop(|shop| shop.every = Duration::from_secs(every));
-        let after = Duration::from_secs(180);
+        let after = Duration::from_mins(3);
         self.world.edit(|config| config.contacts.values_mut().for_each(|it| it.after = after));
         self.has_handovers = false;
         self.pass_time(30..90);
@@ -313,7 +313,7 @@ impl Run {
     /// Makes a daily check fail during a maintenance window. In half of the runs, the target is
     /// repaired before the window ends.
     fn repair_during_long_planned_work(&mut self) {
-        self.edit_shop(|shop| shop.every = Duration::from_secs(86_400));
+        self.edit_shop(|shop| shop.every = Duration::from_hours(24));
         self.world.edit(|config| config.contacts.values_mut().for_each(|it| it.combine = None));
         self.world.targets[SHOP].is_costly = self.pick(0..2) == 0;
         self.has_handovers = false;
@@ -339,7 +339,7 @@ impl Run {
     /// is normally probed more often. Marking it as costly prevents that.
     fn cut_off_the_only_prober(&mut self) {
         self.edit_shop(|shop| {
-            shop.every = Duration::from_secs(86_400);
+            shop.every = Duration::from_hours(24);
             shop.nodes = [world::node_name(1)].into();
         });
         self.world.targets[SHOP].is_costly = true;

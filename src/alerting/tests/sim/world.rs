@@ -218,7 +218,7 @@ pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorCon
     };
     let contact = ContactPolicy { combine: None, ..ContactPolicy::default() };
     let definition =
-        |index| Definition { fingerprint: index as u32, target: index as u32, was: None };
+        |index| Definition { fingerprint: index as u32, target: Some(index as u32), was: None };
 
     let mut config = MonitorConfig {
         checks: (0..checks).map(|index| (check_name(index), check.clone())).collect(),
@@ -647,7 +647,7 @@ impl World {
         coordinator.step(&self.config, &self.machines[master.node].reports, &self.windows, now);
         master.proposal = coordinator.propose(now);
         self.machines[master.node].sender.begin(coordinator.release(now));
-        self.heartbeats += u64::from(coordinator.take_heartbeat(Duration::from_secs(60), now));
+        self.heartbeats += u64::from(coordinator.take_heartbeat(Duration::from_mins(1), now));
         self.master = Some(master);
     }
 }

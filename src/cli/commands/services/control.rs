@@ -26,7 +26,7 @@ use crate::takeover::{Takeover, WATCH_FOR};
 use crate::terminal::console::{Console, Outcome};
 
 /// How long a command waits for a service to stop or to start, not counting its `stop` time.
-const STATE_CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+const STATE_CHANGE_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Parses `service stop` or `service start`.
 pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {

@@ -190,7 +190,7 @@ impl<'a> Comparison<'a> {
 
 /// Returns the argument if `text` has the form `function(argument)`.
 pub(super) fn argument<'a>(function: &str, text: &'a str) -> Option<&'a str> {
-    text.strip_prefix(function)?.strip_prefix('(')?.strip_suffix(')')
+    text.strip_prefix(function)?.strip_circumfix('(', ')')
 }
 
 /// Converts `text` to a number as gatus does for `<`, `<=`, `>` and `>=`. It truncates fractions,

@@ -156,7 +156,7 @@ fn after_token<'a>(text: &'a str, token: &str) -> Option<&'a str> {
     let (given, rest) = text.split_at_checked(token.len()).unwrap_or((text, ""));
 
     // Compare hashes, so that the timing of the comparison reveals nothing about the token.
-    let hash = |text: &str| ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    let hash = |text: &str| aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, text.as_bytes());
     let is_match = !token.is_empty() && hash(given).as_ref() == hash(token).as_ref();
     (is_match && (rest.is_empty() || rest.starts_with(['/', '?']))).then_some(rest)
 }

@@ -37,7 +37,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// disk does not hold up an alert.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// How often the alert is sent again to receivers that let alerts expire.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The state of the `quorum` thread, which sends the alert about a lost quorum. The thread ends
 /// when this node's [`QuorumMemory`] is empty, because nothing is then left to send or to hand over

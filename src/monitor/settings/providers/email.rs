@@ -1,6 +1,7 @@
 //! The keys of a mail contact.
 
 use quorate_probe::settings::secret::Login;
+use quorate_settings::address::is_loopback;
 use quorate_settings::error::ConfigError;
 use quorate_settings::keys::{Mapping, Spelling, Type, choice, keys, mapping, text};
 use quorate_settings::reader::Field;
@@ -105,10 +106,9 @@ fn server(field: &Field<'_>) -> Result<Server, ConfigError> {
     let hint = "write HOST:587 for STARTTLS, HOST:465 for TLS from the start, or HOST:25";
     let server = field.address().map_err(|problem| problem.hint(hint))?;
 
-    let is_local = server.host == "localhost" || server.ip().is_some_and(|ip| ip.is_loopback());
     let default_tls = match server.port {
         465 => MailTls::Implicit,
-        _ if is_local => MailTls::ForLogin,
+        _ if is_loopback(server.host) => MailTls::ForLogin,
         _ => MailTls::StartTls,
     };
 

@@ -1,5 +1,6 @@
 //! Tests of the `checks`, `notify` and `silences` keys of cluster.yaml.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime};
 
 use quorate_alerting::config::{CheckMode, TargetPlace};
@@ -74,11 +75,9 @@ fn the_place_of_a_target_follows_from_its_kind_and_its_host() {
     assert_eq!(policy("dns: example.net").place, TargetPlace::Lookup);
 
     let site = policy("http: 'https://www.example.net/'").place;
-    assert!(matches!(site, TargetPlace::Site(_)));
+    assert_matches!(site, TargetPlace::Site(_));
     assert_eq!(policy("tls: example.net").place, site);
-    assert!(
-        matches!(policy("ping: 192.0.2.1").place, other @ TargetPlace::Site(_) if other != site)
-    );
+    assert_matches!(policy("ping: 192.0.2.1").place, other @ TargetPlace::Site(_) if other != site);
 
     // Nodes that share one machine have the same loopback targets, but may see other processes.
     let checks = "checks: [{name: a, tcp: '127.0.0.1:80'}, {name: b, process: b}]";

@@ -1,5 +1,6 @@
 //! Tests that the daemon replies to arbitrary JSON on its control socket, and keeps running.
 
+use std::assert_matches;
 use std::io::Write;
 
 use quorate_wire::control::{Request, Response};
@@ -59,13 +60,13 @@ fn arbitrary_json_gets_an_error_reply_and_the_daemon_keeps_running() {
         let mut stream = connect(&socket);
         control_frame::write(&mut stream, &value).unwrap();
         let answer = control_frame::read(&mut stream).unwrap();
-        assert!(matches!(answer, Response::Error(_)), "{value} is answered {answer:?}");
+        assert_matches!(answer, Response::Error(_), "{value} is answered {answer:?}");
         refused += 1;
     }
 
     assert!(refused > 200, "{refused} refused");
     let answer = ask(&mut connect(&socket), &Request::Status {});
-    assert!(matches!(answer, Response::Status(_)), "{answer:?}");
+    assert_matches!(answer, Response::Status(_));
 }
 
 #[test]

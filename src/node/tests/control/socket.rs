@@ -1,5 +1,6 @@
 //! Tests of the control socket's protocol, and of the socket file (H41-H44).
 
+use std::assert_matches;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -187,7 +188,7 @@ fn the_list_of_past_events_ends_with_an_end_marker() {
     assert!(answers.any(|answer| answer == Response::EndOfEvents));
 
     drop(answers);
-    assert!(matches!(ask(&mut stream, &Request::Status {}), Response::Status(_)));
+    assert_matches!(ask(&mut stream, &Request::Status {}), Response::Status(_));
 }
 
 #[test]
@@ -288,7 +289,7 @@ fn a_malformed_request_is_refused_and_the_connection_is_closed() {
 fn connect_max_clients(socket: &ControlSocket) -> Vec<UnixStream> {
     let mut clients: Vec<UnixStream> = (0..CLIENTS_MAX).map(|_| connect(socket)).collect();
     for stream in &mut clients {
-        assert!(matches!(ask(stream, &Request::Status {}), Response::Status(_)));
+        assert_matches!(ask(stream, &Request::Status {}), Response::Status(_));
     }
     clients
 }
@@ -307,7 +308,7 @@ fn a_client_over_the_limit_gets_a_retry_error_and_the_others_stay_connected() {
 
     let mut late = connect(&socket);
     assert!(is_busy(&control_frame::read(&mut late).unwrap()));
-    assert!(matches!(ask(&mut clients[0], &Request::Status {}), Response::Status(_)));
+    assert_matches!(ask(&mut clients[0], &Request::Status {}), Response::Status(_));
 }
 
 #[test]
@@ -319,7 +320,7 @@ fn a_client_over_the_limit_is_served_if_another_client_disconnects_soon() {
     let mut late = connect(&socket);
     control_frame::write(&mut late, &Request::Status {}).unwrap();
     drop(clients.pop());
-    assert!(matches!(control_frame::read(&mut late).unwrap(), Response::Status(_)));
+    assert_matches!(control_frame::read(&mut late).unwrap(), Response::Status(_));
 }
 
 /// H43
@@ -330,11 +331,11 @@ fn event_followers_cannot_use_up_all_client_slots() {
     let follow = Request::Events { follow: true };
     let mut followers: Vec<UnixStream> = (0..FOLLOWERS_MAX).map(|_| connect(&socket)).collect();
     for stream in &mut followers {
-        assert!(matches!(ask(stream, &follow), Response::Event(_)));
+        assert_matches!(ask(stream, &follow), Response::Event(_));
     }
 
     assert!(is_busy(&ask(&mut connect(&socket), &follow)));
-    assert!(matches!(ask(&mut connect(&socket), &Request::Status {}), Response::Status(_)));
+    assert_matches!(ask(&mut connect(&socket), &Request::Status {}), Response::Status(_));
 
     drop(followers.pop());
     // The daemon notices within about a second that an event subscriber has disconnected, and frees
@@ -351,7 +352,7 @@ fn the_hold_off_after_a_step_down_is_limited_to_one_year() {
     let mut stream = connect(&served(&test_dir));
 
     let request = Request::StepDown { hold_off_ms: u64::MAX };
-    assert!(matches!(ask(&mut stream, &request), Response::Handover(_)));
+    assert_matches!(ask(&mut stream, &request), Response::Handover(_));
 
     let Response::Status(status) = ask(&mut stream, &Request::Status {}) else {
         panic!("no status")
@@ -366,12 +367,12 @@ fn a_deleted_socket_is_recreated_and_existing_clients_stay_connected() {
     // `renew` returns whether it had to recreate the socket.
     assert!(!socket.renew().unwrap(), "the socket still exists");
     let mut old = connect(&socket);
-    assert!(matches!(ask(&mut old, &Request::Status {}), Response::Status(_)));
+    assert_matches!(ask(&mut old, &Request::Status {}), Response::Status(_));
 
     fs::remove_dir_all(socket.path().parent().unwrap()).unwrap();
     assert!(socket.renew().unwrap());
-    assert!(matches!(ask(&mut connect(&socket), &Request::Status {}), Response::Status(_)));
-    assert!(matches!(ask(&mut old, &Request::Status {}), Response::Status(_)));
+    assert_matches!(ask(&mut connect(&socket), &Request::Status {}), Response::Status(_));
+    assert_matches!(ask(&mut old, &Request::Status {}), Response::Status(_));
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! - `task` returns the phase of the mastership, for the hardware watchdog. The phase's `limit` is
 //!   the time by which all tenants must be dead: their kill deadline plus `KILL_TIME`.
 
+use std::assert_matches;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
@@ -347,7 +348,7 @@ fn in_a_planned_stop_each_tenant_gets_its_own_time_and_hooks_stop_last() {
     let (hooks, hooks_mailbox) = join_with(Some(StopTime::Hooks(second * 30)));
 
     tenants.start(LeaseSpan { term, until: at(3), kill: at(4) });
-    assert!(matches!(tenants.read(&hooks_mailbox), Some(LeaseUpdate::Granted(_))));
+    assert_matches!(tenants.read(&hooks_mailbox), Some(LeaseUpdate::Granted(_)));
     assert_eq!(tenants.stop_time(), second * 90);
 
     // A tenant that has not requested time to stop gets an immediate `Stop` instead of a `Drain`.
@@ -363,7 +364,7 @@ fn in_a_planned_stop_each_tenant_gets_its_own_time_and_hooks_stop_last() {
     // is extended in the meantime.
     tenants.drain(term, at(63), None, &timing, at(60));
     assert_eq!(tenants.read(&slow_mailbox), Some(LeaseUpdate::Drain { term, kill: at(61) }));
-    assert!(matches!(tenants.read(&hooks_mailbox), Some(LeaseUpdate::Extended(_))));
+    assert_matches!(tenants.read(&hooks_mailbox), Some(LeaseUpdate::Extended(_)));
 
     // The hooks are stopped after the last program is gone.
     tenants.gone(slow, term);

@@ -1,6 +1,8 @@
 //! Tests of joining a cluster: which join requests are admitted, given the invitations in
 //! cluster.yaml, and how invitations and tokens are parsed.
 
+use std::assert_matches;
+
 use quorate_network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_node::membership::admission::{Admission, decide_admission};
 use quorate_protocol::durable::Document;
@@ -204,15 +206,16 @@ fn a_join_request_can_be_repeated_only_by_the_same_admitted_observer() {
     };
 
     assert_eq!(request_as("desk", 2), Ok(Admission::Already));
-    assert!(matches!(request_as("desk", 3), Err(JoinRefusal::Authenticated(_))), "another disk");
-    assert!(matches!(request_as("table", 2), Err(JoinRefusal::Authenticated(_))), "another name");
+    assert_matches!(request_as("desk", 3), Err(JoinRefusal::Authenticated(_)), "another disk");
+    assert_matches!(request_as("table", 2), Err(JoinRefusal::Authenticated(_)), "another name");
 
     let mut voter = delta(&token(1));
     voter.pin = Pin([1; 32]);
     voter.request.storage = StorageId([1; 16]);
     voter.request.node = NodeId::new("alpha").unwrap();
-    assert!(
-        matches!(decide_admission(&document(""), &voter, NOW), Err(JoinRefusal::Authenticated(_))),
+    assert_matches!(
+        decide_admission(&document(""), &voter, NOW),
+        Err(JoinRefusal::Authenticated(_)),
         "a voter"
     );
 }

@@ -4,6 +4,7 @@
 //! All times are in milliseconds. `limit` is the time by which every process of the term must be
 //! dead.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use quorate_node::core::tenants::{CoreState, MastershipPhase};
@@ -106,7 +107,7 @@ fn acting_waits_until_the_device_would_fire_in_time() {
     // The argument of `held` is the time by which the master's processes must be dead. The watchdog
     // can take 4000 ms to reset the machine. Armed at 10 ms, it could miss a limit of 4000 ms, so
     // the node waits. With a limit of 4500 ms, the node arms it.
-    assert!(matches!(policy.next_action(at(10), &held(4_000)), WatchdogAction::Idle(_)));
+    assert_matches!(policy.next_action(at(10), &held(4_000)), WatchdogAction::Idle(_));
     assert_eq!(policy.next_action(at(20), &held(4_500)), WatchdogAction::Arm);
 }
 
@@ -130,14 +131,14 @@ fn a_node_elected_despite_an_unusable_device_waits_before_it_gives_up_mastership
 
     assert_eq!(policy.next_action(at(1_000), &held(9_000)), WatchdogAction::Idle(HELD_MAX));
     assert_eq!(policy.next_action(at(6_000), &held(9_000)), WatchdogAction::End(TERM));
-    assert!(matches!(
+    assert_matches!(
         policy.next_action(at(6_001), &core_state(MastershipPhase::Idle)),
         WatchdogAction::Idle(_)
-    ));
+    );
 
     // The node is elected again, and waits because the watchdog device is unusable. A later check
     // finds the device usable (`allow`), so the node arms it.
-    assert!(matches!(policy.next_action(at(9_000), &held(20_000)), WatchdogAction::Idle(_)));
+    assert_matches!(policy.next_action(at(9_000), &held(20_000)), WatchdogAction::Idle(_));
     assert_eq!(policy.next_action(at(10_000), &held(20_000)), WatchdogAction::Inspect);
     policy.allow(at(10_000), TIMEOUT, false);
     assert_eq!(policy.next_action(at(10_001), &held(20_000)), WatchdogAction::Arm);
@@ -152,8 +153,9 @@ fn mastership_ends_if_the_device_would_never_fire_in_time() {
     // always only 3900 ms away. The watchdog may need 4000 ms (`FIRES_MS`) to reset the machine.
     // That is too slow, so the watchdog is never armed.
     for ms in 0..held_max {
-        assert!(
-            matches!(policy.next_action(at(ms), &held(ms + 3_900)), WatchdogAction::Idle(_)),
+        assert_matches!(
+            policy.next_action(at(ms), &held(ms + 3_900)),
+            WatchdogAction::Idle(_),
             "{ms}"
         );
     }
@@ -214,15 +216,15 @@ fn the_device_is_disarmed_once_no_program_is_alive() {
     );
 
     policy.disarmed();
-    assert!(matches!(
+    assert_matches!(
         policy.next_action(at(11), &core_state(MastershipPhase::Idle)),
         WatchdogAction::Idle(_)
-    ));
+    );
 }
 
 #[test]
 fn a_device_whose_timeout_exceeds_the_lease_is_pinged_until_the_limit() {
-    let mut policy = usable(Duration::from_secs(60), false);
+    let mut policy = usable(Duration::from_mins(1), false);
     assert_eq!(policy.next_action(at(0), &held(3_000)), WatchdogAction::Arm);
     policy.pinged(at(0));
     let pings = drive(&mut policy, 0, 9_000, &stopping(3_000));

@@ -1,6 +1,7 @@
 //! Tests of the protocol between the daemon and a program that runs only on the master. They use a
 //! real control socket.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use quorate_protocol::effects::Input;
@@ -45,10 +46,10 @@ fn a_leaving_master_keeps_its_lease_until_its_program_has_exited() {
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
     let mut stream = connect(&serve(&test_dir, driver.clone()));
-    assert!(matches!(
+    assert_matches!(
         ask(&mut stream, &Request::Hold { gathers: false, role: RunWhile::Master }),
         Response::Granted(_)
-    ));
+    );
 
     // The node is told to leave. It orders the program to stop, and waits.
     driver.deliver(Input::Leave);
@@ -73,5 +74,5 @@ fn gone_without_a_preceding_hold_request_is_an_error() {
     let test_dir = TestDir::new();
     let mut stream = connect(&served(&test_dir));
     let answer = ask(&mut stream, &Request::Gone { term: 1 });
-    assert!(matches!(answer, Response::Error(report) if report.message.contains("after `hold`")));
+    assert_matches!(answer, Response::Error(report) if report.message.contains("after `hold`"));
 }

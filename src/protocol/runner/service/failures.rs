@@ -53,7 +53,7 @@ use crate::runner::slow_failures::{SLOW_RUN, SlowFailures};
 use crate::state::selection::placement::outages::RECOVERED_AFTER;
 
 /// Failures count as consecutive if less than this time passes between them.
-const CONSECUTIVE_WITHIN: Duration = Duration::from_secs(600);
+const CONSECUTIVE_WITHIN: Duration = Duration::from_mins(10);
 /// The longest time allowed for stopping a failed service. It is short because the service may
 /// hang.
 const FAILED_STOP_MAX: Duration = Duration::from_secs(5);

@@ -28,11 +28,11 @@ use crate::state::selection::preference;
 
 /// How long the master keeps reporting a fault after it last occurred. This is longer than any
 /// pause between retries, so a recurring fault is reported continuously.
-const FAULT_REMEMBERED: Duration = Duration::from_secs(300);
+const FAULT_REMEMBERED: Duration = Duration::from_mins(5);
 
 /// The initial pause after an automatic handover was cancelled. The pause doubles each time,
 /// because every attempt restarts the master's services and programs.
-const BACKOFF_MIN: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_mins(1);
 
 /// The pause after a cancelled handover. During the pause, the master plans no automatic handover
 /// that might have to be cancelled for the same reason (R85).
@@ -141,7 +141,7 @@ fn failback_target(
 
 /// Returns whether a failback to `target` is known to lose no more data than is allowed (R308).
 fn has_data_for_failback(state: &NodeState, target: &NodeId, now: Moment) -> bool {
-    let is_own_position_unknown = state.sampler.has_command && state.fitness.freshness.is_none();
+    let is_own_position_unknown = state.sampler.has_command && state.fitness.freshness().is_none();
     if is_own_position_unknown || state.last_master.has_failback_fallen_behind {
         return false;
     }

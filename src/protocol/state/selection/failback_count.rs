@@ -15,7 +15,7 @@ use crate::state::node_state::NodeState;
 use crate::state::selection::preference;
 
 /// How long the preferred node must have been a fit master before a failback counts as successful.
-const HELPED_AFTER: Duration = Duration::from_secs(3600);
+const HELPED_AFTER: Duration = Duration::from_hours(1);
 
 /// This node's copy of the cluster-wide count of unsuccessful failbacks.
 #[derive(Clone, Copy, Hash, Debug, Default)]

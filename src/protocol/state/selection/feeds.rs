@@ -15,7 +15,7 @@ use crate::state::node_state::NodeState;
 /// How much longer than the last time a copy may take to advance, and still count as being fed.
 pub(crate) const FEED_PATIENCE: Duration = Duration::from_secs(20);
 /// The longest `Feed::delay` that counts. A longer one was an interruption.
-const DELAY_MAX: Duration = Duration::from_secs(60);
+const DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// How the positions of the other voters advance. Only the last master keeps track of that.
 #[derive(Clone, Hash, Debug, Default)]

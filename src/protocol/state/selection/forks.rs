@@ -62,7 +62,7 @@ impl NodeState {
         let Some(last) = &self.last_master.known else { return BTreeMap::new() };
         let mut forks = last.forks.clone();
         forks.retain(|id, _| *id != self.me && self.members().find(id).is_some());
-        let Some(own) = self.fitness.freshness else { return forks };
+        let Some(own) = self.fitness.freshness() else { return forks };
 
         if last.master != self.me {
             self.add_forks(&mut forks, last, own, now);
@@ -195,7 +195,7 @@ impl NodeState {
     /// Returns whether a higher position proves a write. It does not if the database's own traffic
     /// moves the position too.
     fn counts_only_writes(&self) -> bool {
-        self.fitness.last_write.is_none()
+        self.fitness.position.is_none_or(|it| it.last_write.is_none())
     }
 
     /// Returns whether this master's own position is more recent than that of node `id`, which could

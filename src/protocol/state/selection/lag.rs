@@ -18,6 +18,7 @@ use core::time::Duration;
 use crate::data::effects::StopReason;
 use crate::data::membership::{Member, Policy};
 use crate::data::message::{HandoverRefusal, PeerState};
+use crate::data::outlook::PrintedPosition;
 use crate::data::outlook::{Fork, GROWTH_MAX, MasterPosition, PositionService};
 use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
@@ -33,10 +34,10 @@ use crate::state::vote;
 /// happens when a node starts to lag. A power failure of all nodes within this time may admit it.
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(5);
 /// The interval at which the master's position is written to disk while it grows normally.
-const WRITE_INTERVAL: Duration = Duration::from_secs(900);
+const WRITE_INTERVAL: Duration = Duration::from_mins(15);
 /// That interval while a voter might return with data that only the stored position admits. It may
 /// be absent, or go back to a snapshot that the floor has passed.
-const SHORT_WRITE_INTERVAL: Duration = Duration::from_secs(60);
+const SHORT_WRITE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The last known data position of the most recent master. Empty if no master has reported one, or
 /// if the service that defined the `position` command has been removed.
@@ -213,7 +214,7 @@ impl NodeState {
         // This master's own data position (`own`) is up to date while its services run. After they
         // have stopped, `own` is up to date only if the master has measured it again for the
         // handover.
-        let is_own_current = self.fitness.freshness.is_some()
+        let is_own_current = self.fitness.freshness().is_some()
             && (self.safety.activity.is_acting() || self.has_surveyed_itself());
         if is_own_current || !self.sampler.has_command {
             return own;
@@ -308,10 +309,10 @@ impl NodeState {
         {
             // This node was the last master, and has stopped. A measurement taken after the stop
             // may include its final writes, so raise the recorded position if necessary.
-            let sampled_write = self.fitness.last_write.or(self.fitness.freshness);
+            let sampled_write = self.fitness.position.map(|it| it.last_write.unwrap_or(it.value));
             let written = known.written().max(sampled_write.unwrap_or(0));
             known.value = known.value.max(own.unwrap_or(0));
-            known.floor = known.floor.max(self.fitness.floor);
+            known.floor = known.floor.max(self.fitness.position.and_then(|it| it.floor));
             known.last_write = (written != known.value).then_some(written);
         }
         #[cfg(test)]
@@ -327,7 +328,7 @@ impl NodeState {
         let master = self.me.clone();
         let term = self.term();
 
-        let Some(value) = self.fitness.freshness else {
+        let Some(PrintedPosition { value, floor, last_write }) = self.fitness.position else {
             // The last known position remains as a lower bound. So does its floor, unless the
             // command was taken out of node.yaml: no node would ever reach that floor again.
             let known = known?;
@@ -338,8 +339,8 @@ impl NodeState {
         };
 
         let earlier = known.filter(|known| known.master == master).map(MasterPosition::written);
-        let last_write = earlier.filter(|earlier| *earlier > value).or(self.fitness.last_write);
-        Some(MasterPosition { master, term, value, floor: self.fitness.floor, last_write, forks })
+        let last_write = earlier.filter(|earlier| *earlier > value).or(last_write);
+        Some(MasterPosition { master, term, value, floor, last_write, forks })
     }
 
     /// Schedules the last master's position for writing to disk, if a write is due.

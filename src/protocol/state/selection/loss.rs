@@ -58,7 +58,7 @@ impl NodeState {
 
     pub(super) fn loss_at_takeover(&self) -> Option<KnownLoss> {
         let last = self.last_master.known.as_ref().filter(|last| last.master != self.me)?;
-        let own = self.credited(&self.me, self.fitness.freshness?);
+        let own = self.credited(&self.me, self.fitness.freshness()?);
         let difference = last.written().saturating_sub(own);
         (difference > 0).then_some(KnownLoss(difference))
     }
@@ -68,7 +68,7 @@ impl NodeState {
         let fit_since = self.last_master.losses.fit_with_older_data_since.take();
         let known = self.last_master.known.as_mut().filter(|known| known.master == self.me)?;
         let lost = known.last_write.filter(|write| *write > known.value)?;
-        let own = self.fitness.freshness?;
+        let own = self.fitness.freshness()?;
 
         // A position that soon recovers may have been misread, or the data was still loading. A new
         // epoch, however, builds on the older data.

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     const START: TrueTime = TrueTime(7_000);
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     #[test]
     fn a_clock_runs_at_its_rate_and_does_not_jump_when_the_rate_changes() {

@@ -14,6 +14,7 @@ use super::random::Draw;
 use crate::effects::{Fitness, Input};
 use crate::fitness::Unfitness;
 use crate::outlook::MasterPosition;
+use crate::outlook::PrintedPosition;
 use crate::tests::sim::configs;
 use crate::tests::sim::world::{Due, World};
 use crate::types::{Moment, Term};
@@ -196,7 +197,8 @@ impl World {
                     .zip(database.floor_distance)
                     .map(|(value, distance)| value.saturating_sub(distance));
                 let unfitness = database.replicas[node].is_unhealthy.then_some(Unfitness::Broken);
-                let fitness = Fitness { unfitness, freshness: value, floor, ..Fitness::default() };
+                let position = value.map(|value| PrintedPosition { floor, ..value.into() });
+                let fitness = Fitness { unfitness, position, ..Fitness::default() };
                 self.feed(node, Input::Condition(fitness));
                 self.feed(node, Input::Sampled { began });
             }

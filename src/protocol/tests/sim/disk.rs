@@ -26,6 +26,7 @@ pub(crate) enum Health {
 }
 
 /// How a write ended.
+#[derive(Debug)]
 pub(crate) enum Ending {
     /// The write succeeded. The value is the record that it replaced.
     Written(Box<Durable>),

@@ -556,8 +556,8 @@ impl World {
     /// that report.
     pub(crate) fn sicken(&mut self, node: usize) {
         // Half of the time, the report also carries a random data position.
-        let freshness = self.draw.one_in(2).then(|| self.draw.below(100));
-        let fitness = Fitness { freshness, ..Fitness::unfit(Unfitness::Broken) };
+        let position = self.draw.one_in(2).then(|| self.draw.below(100).into());
+        let fitness = Fitness { position, ..Fitness::unfit(Unfitness::Broken) };
         self.feed(node, Input::Condition(fitness));
     }
 

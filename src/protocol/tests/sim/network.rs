@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn after_clear_up_new_messages_do_not_queue_behind_dropped_ones() {
-        let hour = Duration::from_secs(3_600);
+        let hour = Duration::from_hours(1);
         let slow = Weather { delay_min: hour, delay_max: hour * 2, ..Weather::FAIR };
         let mut network = Network::new(2, slow, &mut Draw::new(4));
         network.carry(TrueTime(0), 0, 1);

@@ -249,7 +249,7 @@ impl Plan {
         }
 
         let dead_after = timing.dead_after();
-        let long_watch = (dead_after * 15).clamp(Duration::from_secs(10), Duration::from_secs(60));
+        let long_watch = (dead_after * 15).clamp(Duration::from_secs(10), Duration::from_mins(1));
         let kinds = any_kinds(lot, draw);
 
         // Give the machines different wall clocks, but only in runs with operators. Their `recover`
@@ -493,7 +493,7 @@ fn any_failback(timing: Timing, draw: &mut Draw) -> Failback {
         0 => Failback::Never,
         1 => Failback::After(Duration::ZERO),
         2 => Failback::After(draw.between(dead_after, dead_after * 6)),
-        _ => Failback::After(Duration::from_secs(120)),
+        _ => Failback::After(Duration::from_mins(2)),
     }
 }
 

@@ -22,7 +22,7 @@ use super::story::{BeatId, Fate, Story};
 
 /// The `failback` setting that every `edit` step requests. It differs from the initial setting of
 /// every cluster, so the edit is a real change.
-const EDITED: Failback = Failback::After(Duration::from_secs(60));
+const EDITED: Failback = Failback::After(Duration::from_mins(1));
 
 /// How long a new cluster runs undisturbed after its first election, so that all nodes connect to
 /// each other.

@@ -15,7 +15,6 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 
-use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
@@ -226,7 +225,7 @@ fn kill_runner_and_block_its_successor(
     fs::rename(&directory, scene.file("moved")).unwrap();
     fs::create_dir(&directory).unwrap();
     let lock = fs::File::open(directory).unwrap();
-    flock(&lock, FlockOperation::LockExclusive).unwrap();
+    lock.lock().unwrap();
 
     kill_process(runner, Signal::KILL).unwrap();
     (name, lock)

@@ -4,6 +4,7 @@
 //! Each machine has the interfaces `lan` and `wan`, in addition to the interface that the cluster
 //! uses. Exit code 107 means that a command is refused without `--force`.
 
+use std::assert_matches;
 use std::fs;
 
 use quorate_wire::services::ServiceState;
@@ -226,7 +227,7 @@ fn a_killed_master_loses_its_routes_or_removes_them_at_its_next_start() {
     // starts again. `service test` must warn about that.
     let shown = scene.services.node(old).ask(&["service", "test", "web"]).printed();
     let warnings: Vec<_> = shown.lines().filter(|it| it.starts_with("warning")).collect();
-    assert!(matches!(warnings[..], [only] if only.contains("10.7.0.0/16")), "{shown}");
+    assert_matches!(warnings[..], [only] if only.contains("10.7.0.0/16"), "{shown}");
 
     // Wait until the service runner has saved the machine's original routes in `applied.json`.
     // After the kill below, the next runner restores them from that file.

@@ -33,6 +33,8 @@ use crate::support::polling::eventually;
 /// | `version-1`, `unnamed` | issued by `root`: without extensions, without alternative names |
 /// | `client` | valid only for client authentication |
 /// | `p521`, `by-p521` | a CA with a P-521 key, and a certificate that it issued |
+/// | `ed448`, `by-ed448` | the same with an Ed448 key |
+/// | `pss` | self-signed, with an RSA-PSS key |
 /// | `weak`, `by-weak` | a CA with a 1024-bit RSA key, and a certificate that it issued |
 /// | `odd`, `huge` | with an unknown critical extension, with 4000 names |
 /// | `deep`, `seven` | a server certificate, and the seven intermediate CAs above it |
@@ -55,6 +57,9 @@ issue direct root 50 $NAME; issue plain - 50 "basicConstraints=CA:FALSE
 $NAME"; issue no-ca - 100 basicConstraints=CA:FALSE root; issue unmarked - 100 $NAME root
 issue shallow - 100 $CA,pathlen:0 root; issue no-signer - 100 "$CA
 keyUsage=digitalSignature" root
+openssl req -newkey ed448 -nodes -subj /CN=ed448 -keyout ed448.key -out ed448.csr
+issue ed448 - 100 $CA ed448; issue by-ed448 ed448 50 $NAME
+openssl req -newkey rsa-pss -nodes -subj /CN=pss -keyout pss.key -out pss.csr; issue pss - 100 $CA pss
 openssl req -newkey rsa:1024 -nodes -subj /CN=weak -keyout weak.key -out weak.csr
 issue weak - 100 "$CA
 $NAME" weak; issue by-weak weak 50 $NAME; issue odd root 50 "$NAME
@@ -247,10 +252,13 @@ fn a_certificate_in_ca_is_trusted_as_an_issuer_only_within_its_constraints() {
 #[test]
 fn a_feature_that_the_tls_library_lacks_is_reported_with_a_workaround() {
     let Some(lab) = Lab::new() else { return };
-    lab.serve("by-p521", "").trusting("p521").error("quorate cannot verify, such as SHA-1, P-521");
-    let p521 = lab.serve("p521", "");
-    p521.trusting("p521").error("P-521); use a plain `tcp` check, or a `command` with check_http");
-    p521.probe("insecure: true").up("200");
+    lab.serve("by-p521", "").trusting("p521").up("200");
+    lab.serve("by-ed448", "")
+        .trusting("ed448")
+        .error("quorate cannot verify, such as SHA-1, Ed448");
+    let pss = lab.serve("pss", "");
+    pss.trusting("pss").error("X448); use a plain `tcp` check, or a `command` with check_http");
+    pss.probe("insecure: true").up("200");
 
     let cbc = lab.serve("own", "-tls1_2 -cipher ECDHE-ECDSA-AES128-SHA");
     cbc.probe("insecure: true").error("what quorate lacks");
@@ -291,6 +299,7 @@ fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
     for (name, options, ca, limit) in [
         ("own", "-tls1 -cipher ALL:%SECLEVEL=0", "own", "quorate lacks"),
         ("own", "-groups P-521", "own", "quorate lacks"),
+        ("own", "-groups ffdhe8192", "own", "quorate lacks"),
         ("weak", "-tls1_2 -cipher kRSA:%SECLEVEL=0", "weak", "quorate lacks"),
         ("weak", "-cipher ALL:%SECLEVEL=0", "weak", "2,048"),
         ("by-weak", "", "weak", "2,048"),

@@ -8,6 +8,7 @@ use std::thread;
 
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_probe::kinds::ProbeContext;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
@@ -109,8 +110,8 @@ fn mock(home: &tempfile::TempDir) -> (ProbeContext, Requests) {
     machine.bundles = vec![roots];
 
     let key = PrivateKeyDer::Pkcs8(self_signed.signing_key.serialize_der().into());
-    #[expect(deprecated, reason = "ring is the only provider")]
-    let config = ServerConfig::builder().with_no_client_auth();
+    let builder = ServerConfig::builder_with_provider(default_provider().into());
+    let config = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config =
         Arc::new(config.with_single_cert(vec![self_signed.cert.der().clone()], key).unwrap());
     let now_s = machine.now().0 / 1000;

@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread::scope;
 
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -60,8 +61,8 @@ fn after_one_rejected_login_a_mariadb_gets_its_logins_over_tls() {
 
     let own = rcgen::generate_simple_self_signed(["db.test".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    #[expect(deprecated, reason = "ring is the only provider")]
-    let config = ServerConfig::builder().with_no_client_auth();
+    let builder = ServerConfig::builder_with_provider(default_provider().into());
+    let config = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config = config.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
 
     greet(&listener, "11.8.3-MariaDB", |stream, request| {

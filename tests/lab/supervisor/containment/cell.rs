@@ -22,6 +22,7 @@
 //! A killed daemon is restarted by whatever started it, except in `Failure::KillWithoutRestart`.
 //! Frozen processes stay frozen.
 
+use std::assert_matches;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::net::UnixStream;
@@ -411,7 +412,7 @@ impl Cell {
         // Kill in reverse order, children before parents. If a parent died first, the kernel would
         // resume its stopped children, because their process group would be orphaned.
         for pid in pids.iter().rev() {
-            assert!(matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
+            assert_matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH));
         }
 
         if victims.contains(&Victim::Client) && self.platform.is_container() {
@@ -452,7 +453,7 @@ impl Drop for Cell {
                     && mentions(*pid, "comm", "quorate")
             };
             for pid in pids().filter(is_inside).filter_map(Pid::from_raw) {
-                assert!(matches!(kill_process(pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
+                assert_matches!(kill_process(pid, Signal::KILL), Ok(()) | Err(Errno::SRCH));
             }
         }
     }

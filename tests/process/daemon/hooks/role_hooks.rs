@@ -335,7 +335,7 @@ fn a_hook_supervisor_that_waits_for_the_lock_reports_the_pid_of_the_holder() {
     let mut hooked = HookedCluster::founded(1, "");
     let path = hooked.cluster.nodes[0].state().join("hooks.lock");
     let lock = fs::File::create(&path).unwrap();
-    rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
+    lock.lock().unwrap();
 
     hooked.cluster.start();
     // The peers get this message, so it has the name of the lock's owner instead of its command

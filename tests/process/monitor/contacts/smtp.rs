@@ -111,7 +111,7 @@ fn the_reply_to_the_final_dot_may_take_longer_than_the_timeout() {
     });
 
     let default = &self::sender(&mock, "to: a@b.test", "").settings.contacts[0];
-    assert_eq!(default.timeout, Duration::from_secs(60));
+    assert_eq!(default.timeout, Duration::from_mins(1));
 }
 
 #[test]
@@ -131,9 +131,6 @@ fn an_unresponsive_server_fails_after_the_connect_timeout_not_the_full_timeout()
 
         assert_eq!(failure.kind, Temporary);
         assert_has(&failure.reason, &["timed out"]);
-        assert!(
-            watch.elapsed() < Duration::from_secs(120),
-            "the sender waited for the full timeout"
-        );
+        assert!(watch.elapsed() < Duration::from_mins(2), "the sender waited for the full timeout");
     }
 }

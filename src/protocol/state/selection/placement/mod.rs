@@ -49,10 +49,10 @@ use outages::{Outage, OutageHistory, Workload};
 /// known to be better.
 const TRY_AFTER: Duration = Duration::from_secs(20);
 /// The longest wait between two moves that interrupt no service and no job.
-const HARMLESS_WAIT_MAX: Duration = Duration::from_secs(120);
+const HARMLESS_WAIT_MAX: Duration = Duration::from_mins(2);
 /// The minimum wait before a move interrupts working services in order to retry a node that has
 /// already failed.
-const HARMFUL_WAIT_MIN: Duration = Duration::from_secs(300);
+const HARMFUL_WAIT_MIN: Duration = Duration::from_mins(5);
 /// The value of `failed_ago` in a `Prospect` for a node without a recorded failure. It makes that
 /// node sort first.
 const NEVER_FAILED: Duration = Duration::MAX;

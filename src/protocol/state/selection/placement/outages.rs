@@ -20,13 +20,13 @@ use crate::data::types::{Label, Moment, NodeId};
 /// starting.
 pub const DOWN_NAMES_BYTES_MAX: usize = 256;
 /// How long a service has to work for its outage to end.
-pub(crate) const RECOVERED_AFTER: Duration = Duration::from_secs(60);
+pub(crate) const RECOVERED_AFTER: Duration = Duration::from_mins(1);
 /// The longest expected time between two failures of a hook or program that keeps failing. It
 /// covers the longest pause between retries, plus one run.
 pub(super) const PROGRAMS_FAIL_WITHIN: Duration = Duration::from_secs(75);
 /// How long a probe may keep failing on a former master merely because of the load that the node
 /// had as master. A probe that fails for longer indicates a fault of the node itself.
-const AFTERMATH: Duration = Duration::from_secs(120);
+const AFTERMATH: Duration = Duration::from_mins(2);
 
 /// Something that can be down on a master.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

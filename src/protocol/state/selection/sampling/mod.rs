@@ -268,7 +268,7 @@ impl NodeState {
         if self.sampler.position_service == PositionService::Removed {
             return None;
         }
-        self.fitness.freshness.or(self.sampler.fallback_position)
+        self.fitness.freshness().or(self.sampler.fallback_position)
     }
 
     // ---- samples -------------------------------------------------------------------------
@@ -303,7 +303,7 @@ impl NodeState {
     pub(crate) fn sampled(&mut self, began: Moment) {
         let sampler = &mut self.sampler;
         sampler.last_sample_began = Some(began);
-        sampler.fallback_position = self.fitness.freshness.or(sampler.fallback_position);
+        sampler.fallback_position = self.fitness.freshness().or(sampler.fallback_position);
 
         sampler.peer_positions_at_sample.clear();
         for (id, reported) in &sampler.peer_positions {
@@ -325,7 +325,7 @@ impl NodeState {
 
             // If the sample has succeeded, the command works again, so later elections and
             // handovers wait for it.
-            if self.fitness.freshness.is_some() {
+            if self.fitness.freshness().is_some() {
                 sampler.has_timed_out = false;
             }
 
@@ -400,7 +400,7 @@ impl NodeState {
     ///
     /// If a sample fails during that time, the position counts as unknown.
     fn forget_last_election(&mut self) {
-        self.sampler.fallback_position = self.fitness.freshness;
+        self.sampler.fallback_position = self.fitness.freshness();
         self.sampler.first_objection = None;
 
         // Keep the timeout flag while an order is pending, because the command may be hanging.
@@ -434,7 +434,7 @@ impl NodeState {
     /// timed out (`Missed`), or is outstanding (`Awaited`). Samples that began before `since` are
     /// ignored.
     fn sample_state(&self, since: Moment) -> SampleState {
-        if self.sampler.has_sample_since(since) && self.fitness.freshness.is_some() {
+        if self.sampler.has_sample_since(since) && self.fitness.freshness().is_some() {
             SampleState::Taken
         } else if self.sampler.is_wait_over(since) {
             SampleState::Missed

@@ -30,7 +30,7 @@ impl NodeState {
         // state report, so send that report immediately.
         if survey.asked.is_none() && self.order_and_poll_sample(since, now) {
             survey.asked = Some(now);
-            survey.position = self.fitness.freshness;
+            survey.position = self.fitness.freshness();
             let has_successor_to_ask = self.successor_reports(now).next().is_some();
             if has_successor_to_ask {
                 self.sampler.has_news = true;

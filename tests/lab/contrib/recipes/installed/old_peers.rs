@@ -6,7 +6,7 @@ use super::eventually;
 use super::host::Host;
 use crate::lab::support::previous_release::{PREVIOUS, TOO_OLD, program};
 
-const WAY_FORWARD: &str = "upgrade all nodes to 1.3.0 first, or stop all nodes";
+const WAY_FORWARD: &str = "upgrade all nodes to 2.0.0 first, or stop all nodes";
 
 #[test]
 fn a_node_that_is_too_old_is_upgraded_only_when_its_daemon_is_stopped() {

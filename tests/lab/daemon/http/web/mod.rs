@@ -11,6 +11,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -173,8 +174,12 @@ impl Browser {
 
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(file).unwrap()).unwrap();
-        #[expect(deprecated, reason = "ring is the only provider")]
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let builder = ClientConfig::builder_with_provider(default_provider().into());
+        let config = builder
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let tls = ClientConnection::new(config.into(), name.clone().try_into().unwrap()).unwrap();
 
         let mut stream = StreamOwned::new(tls, socket);

@@ -141,8 +141,8 @@ fn wrong_hellos(actor: &Actor) -> Vec<Intruder> {
         greeting("H12 name", "it calls itself alpha", &changed(|h| h.node = id("alpha"))),
         greeting(
             "R317 an old release",
-            "it runs 1.2.0",
-            &changed(|h| h.release = Some("1.2.0".into())),
+            "it runs 1.3.0",
+            &changed(|h| h.release = Some("1.3.0".into())),
         ),
         greeting(
             "H13 version 0",
@@ -222,7 +222,7 @@ fn wrong_values(actor: &Actor) -> Vec<Intruder> {
         ),
         line("H18 a negative term", UNKNOWN, "{\"fetch\":{\"have\":{\"term\":-1,\"version\":1}}}"),
         heartbeat("H18 no promise", Duration::ZERO),
-        heartbeat("H18 a promise of ten years", Duration::from_secs(10 * 365 * 86_400)),
+        heartbeat("H18 a promise of ten years", Duration::from_hours(3650 * 24)),
         heartbeat("H18 a promise of all time", Duration::MAX),
     ]
 }

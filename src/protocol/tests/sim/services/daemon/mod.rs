@@ -33,6 +33,8 @@
 mod takeover;
 mod runner_link;
 
+use std::assert_matches;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
@@ -591,7 +593,7 @@ impl Daemon {
 
     /// Completes the current disk write, begins the next queued write, and informs the node.
     pub(super) fn finish_write(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
-        assert!(matches!(files.disk.finish(&mut bus.draw), Some(Ending::Written(_))));
+        assert_matches!(files.disk.finish(&mut bus.draw), Some(Ending::Written(_)));
 
         let latency = files.disk.begin(&mut bus.draw);
         self.schedule_write_completion(latency, bus);

@@ -15,6 +15,7 @@ use super::{Daemon, DaemonFiles, KILL_TIME, Session};
 use crate::effects::Input;
 use crate::fitness::{Fitness, Unfitness};
 use crate::holders::CleanupNeed;
+use crate::outlook::PrintedPosition;
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
 use crate::runner::lease::Limits;
@@ -141,8 +142,8 @@ impl Daemon {
         };
 
         let floor = if files.has_floor { self.freshness } else { None };
-        let mut fitness =
-            Fitness { unfitness, services, freshness: self.freshness, floor, last_write: None };
+        let position = self.freshness.map(|value| PrintedPosition { floor, ..value.into() });
+        let mut fitness = Fitness { unfitness, services, position };
         if let Some(first_service) = fitness.services.values_mut().next() {
             first_service.is_outdated = files.is_outdated;
         }

@@ -67,7 +67,8 @@ impl TargetInfo {
         let certificate = params.self_signed(pair).expect("a key signs its own certificate");
         let chain: Vec<CertificateDer<'static>> = vec![certificate.der().clone(); copies];
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.serialize_der()));
-        let key = rustls::crypto::ring::sign::any_supported_type(&key).expect("ring made it");
+        let key =
+            rustls::crypto::aws_lc_rs::sign::any_supported_type(&key).expect("rcgen has made it");
         let certified = SingleCertAndKey::from(CertifiedKey::new(chain, key));
 
         let mut config = self.config("x");
@@ -274,7 +275,8 @@ pub(super) fn wrong_keys() -> Vec<Stranger> {
             info.config_with_certificate(&ed25519(), CertificateParams::default(), 200)
         }),
         handshake_case("H09 a key of another kind", "", move |info| {
-            let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("ring can");
+            let pair =
+                KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("the provider has P-256");
             info.config_with_certificate(&pair, CertificateParams::default(), 1)
         }),
     ]
