@@ -262,8 +262,7 @@ impl Assessment<'_> {
         }
 
         let verdict = Verdict::of(self.status, service);
-        let is_on_its_way = matches!(verdict, Verdict::Moving | Verdict::Starting);
-        let Some(why) = service.outage().filter(|_| !is_on_its_way) else {
+        let Some(why) = verdict.outage(service) else {
             // The service is in a transitional state, such as starting or stopping.
             let message = match &service.reason {
                 _ if verdict == Verdict::Moving => "it is moving to the next master".to_owned(),

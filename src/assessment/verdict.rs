@@ -106,6 +106,11 @@ impl Verdict {
         }
     }
 
+    /// Describes the outage of `service`. A service that is starting or moving has none.
+    pub fn outage(self, service: &ServiceReport) -> Option<String> {
+        if matches!(self, Self::Moving | Self::Starting) { None } else { service.outage() }
+    }
+
     /// Returns the word for this verdict on `service`, which says why a service is down.
     pub fn word(self, service: &ServiceReport) -> &'static str {
         match self {

@@ -165,8 +165,9 @@ impl Handshake {
 
     /// Answers the greeting.
     fn log_in(&mut self) -> io::Result<()> {
-        let tls_server = self.server.filter(|it| lock(&TLS_SERVERS).contains(it));
-        let Some(server) = tls_server.filter(|_| is_mariadb_with_tls(&self.received)) else {
+        let needs_tls =
+            |it: &_| lock(&TLS_SERVERS).contains(it) && is_mariadb_with_tls(&self.received);
+        let Some(server) = self.server.filter(needs_tls) else {
             return self.send(1, &login(0));
         };
 

@@ -288,8 +288,10 @@ fn has_several_sites<'a>(
 
 /// Returns the lowest address that a node knows for a site.
 fn address_of(reports: &[NodeReport]) -> Option<IpAddr> {
-    let known = reports.iter().filter_map(|it| it.observation.result.address);
-    known.min().filter(|_| keeps(MonitorRule::SeveralAddresses))
+    if !keeps(MonitorRule::SeveralAddresses) {
+        return None;
+    }
+    reports.iter().filter_map(|it| it.observation.result.address).min()
 }
 
 /// Returns the hash of the host on the internet that `check` probes, unless the check is paused.

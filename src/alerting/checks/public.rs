@@ -82,6 +82,7 @@ fn begin_dependent_outages(
 /// that no feed needs any more.
 fn close_announcements(record: &mut Record, config: &MonitorConfig, now: WallTime) {
     let mut announcements = mem::take(&mut record.announcements);
+    let down: BTreeSet<_> = record.open_in_public().map(|(check, _)| check).collect();
     announcements.retain_mut(|announcement| {
         let Some(page) = config.pages.get(&announcement.page) else { return false };
         if !page.checks.contains(&announcement.check) {
@@ -89,7 +90,7 @@ fn close_announcements(record: &mut Record, config: &MonitorConfig, now: WallTim
         }
         match announcement.withdrawn {
             Some(withdrawn) => now.since(withdrawn) < CLOSED_FOR,
-            None => record.open_in_public().any(|(check, _)| *check == announcement.check),
+            None => down.contains(&announcement.check),
         }
     });
     record.announcements = announcements;

@@ -236,7 +236,10 @@ impl Incident {
     /// this incident. A partial warning is not shown, because the fault may lie with a node (M34).
     pub fn public_span(&self) -> Option<(&Name, WallTime, Option<WallTime>)> {
         let Subject::Check(check, _) = &self.subject else { return None };
-        let (since, ended) = self.unplanned_span().filter(|_| !self.is_partial)?;
+        if self.is_partial {
+            return None;
+        }
+        let (since, ended) = self.unplanned_span()?;
         Some((check, since, ended))
     }
 

@@ -297,8 +297,7 @@ fn services(report: &StatusReport, causes: &CauseList<'_>, style: Style) -> Opti
 /// shows it.
 fn service(service: &ServiceReport, verdict: Verdict, causes: &CauseList<'_>) -> String {
     let name = &service.name;
-    let is_on_its_way = matches!(verdict, Verdict::Moving | Verdict::Starting);
-    if let Some(why) = service.outage().filter(|_| !is_on_its_way) {
+    if let Some(why) = verdict.outage(service) {
         if causes.explains(|it| it.is(Code::ServiceDown) && it.service.as_ref() == Some(name)) {
             return format!("{name} down");
         }

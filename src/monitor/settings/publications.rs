@@ -77,7 +77,8 @@ pub(super) fn review(
 
     let listed = |checks: &[&str]| names::abridged(checks, checks.len());
     let gains = gains.iter().map(|(page, checks)| {
-        let (page, checks) = (describe(page), listed(checks));
+        let page = describe(page);
+        let checks = listed(checks);
         format!("{page} begins to show {checks}, including the uptime and the past incidents")
     });
     let losses = losses

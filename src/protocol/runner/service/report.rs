@@ -62,7 +62,11 @@ impl ServiceRun {
             state,
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
-            restart_cause: self.restart_cause.clone().filter(|_| state != ServiceState::Failed),
+            restart_cause: if state == ServiceState::Failed {
+                None
+            } else {
+                self.restart_cause.clone()
+            },
             last_failure,
             failed_step: self.failed_run.as_ref().and_then(|run| run.step.clone()),
             is_failure_shared: self.is_failure_shared(),
