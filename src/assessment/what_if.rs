@@ -7,6 +7,7 @@
 //! is eligible and has a majority.
 
 use quorate_protocol::membership::MemberRole;
+use quorate_protocol::sorting::SortOn;
 use quorate_settings::names;
 use quorate_wire::control::{LinkState, RankingReport, RelayReport, StatusReport};
 use serde::Serialize;
@@ -166,7 +167,7 @@ fn voters(status: &StatusReport) -> Vec<(&str, Succession)> {
     }
 
     members.retain(|(_, role)| *role != Some(MemberRole::Observer));
-    members.sort_unstable_by_key(|(id, _)| *id);
+    members.sort_on(|(id, _)| *id);
     members.into_iter().map(|(id, role)| (id, succession(&status.ranking, id, role))).collect()
 }
 

@@ -262,7 +262,7 @@ impl Client {
     /// Receives the next response. An error response from the daemon is returned as `Err`.
     pub fn receive(&mut self) -> Result<Response, ClientError> {
         let response =
-            control_frame::read(&mut self.stream).map_err(|error| self.classify(error))?;
+            control_frame::read_response(&mut self.stream).map_err(|error| self.classify(error))?;
         if let Response::Gathering { message } = response {
             return Err(ClientError::Gathering(message));
         }

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use quorate_cli::commands::status::is_acting;
+use quorate_protocol::sorting::SortOn;
 use quorate_wire::control::{EventReport, StatusReport};
 use quorate_wire::services::{ServiceReport, ServiceState};
 use quorate_wire::words::EventLevel;
@@ -168,7 +169,7 @@ impl DemoState {
             (0..self.nodes.len()).filter(|index| self.nodes[*index].is_acting()).collect();
 
         // After sorting, masters of the same term are neighbors.
-        masters.sort_by_key(|index| term(*index));
+        masters.sort_on(|index| term(*index));
         let pair = masters.windows(2).find(|pair| term(pair[0]) == term(pair[1]))?;
         Some((pair[0], pair[1]))
     }

@@ -19,6 +19,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_protocol::sorting::SortOn;
 use quorate_settings::masks;
 
 use super::check_types::{self, CheckType};
@@ -490,7 +491,7 @@ fn url_columns(sample: &[Row]) -> Vec<usize> {
     }
 
     let mut columns = Vec::from_iter(scores);
-    columns.sort_by_key(|(_, score)| Reverse(*score));
+    columns.sort_on(|(_, score)| Reverse(*score));
     columns.into_iter().take(COLUMNS_MAX).map(|(column, _)| column).collect()
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
 use log::Level;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::types::Label;
 use quorate_settings::resolve::resolved;
 use quorate_system::connect::{Race, RaceEvent, in_words};
@@ -96,7 +97,7 @@ impl AddressHistory {
         let (strangers, mut others): (Vec<_>, Vec<_>) = found.into_iter().partition(is_stranger);
         // Move the address that worked last to the front. The sort is stable, and `false` comes
         // first.
-        others.sort_by_key(|address| Some(*address) != self.worked);
+        others.sort_on(|address| Some(*address) != self.worked);
         (others, strangers)
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::membership::Member;
+use quorate_protocol::sorting::SortOn;
 use quorate_system::clock::pause;
 use quorate_system::thread::{lock, spawn};
 use quorate_wire::cluster_query::ClusterAnswer;
@@ -61,7 +62,7 @@ fn run(shared: &NetworkState) {
         drop(is_running);
 
         // Check voters before observers.
-        links.sort_by_key(|link| shared.is_observer(&link.peer));
+        links.sort_on(|link| shared.is_observer(&link.peer));
         check(shared, &links);
     }
 }

@@ -65,7 +65,7 @@ pub mod runner;
 
 pub use data::{
     alarm, backoff, durable, edit, effects, encoding, fitness, membership, message, outlook,
-    quorum, signal, status, text, time, timing, types, undo,
+    quorum, signal, sorting, status, text, time, timing, types, undo,
 };
 pub use identity::{duplicate_detector, founding, meeting, recovery};
 pub use mastership::{fence_target, holders, jobs, takeover, tenants};

@@ -198,7 +198,7 @@ impl DaemonLink {
 
     /// Reads one order from the daemon. The `orders` connection must be readable.
     pub(super) fn receive_order(&mut self) -> Option<RunnerOrder> {
-        match control_frame::read(self.orders.as_mut()?) {
+        match control_frame::read_response(self.orders.as_mut()?) {
             Ok(Response::Runner { order }) => return Some(order),
             Ok(Response::Error(refusal)) => self.disconnect(&refusal.message),
             // Other responses do not concern the runner.
@@ -220,7 +220,7 @@ impl DaemonLink {
         let limits = |span: SpanReport| Limits { until: span.until.into(), kill: span.kill.into() };
         // After an error, `disconnect` takes this back.
         self.is_registered = true;
-        match control_frame::read(self.hold.as_mut()?) {
+        match control_frame::read_response(self.hold.as_mut()?) {
             // The deadlines of a lease are meaningless unless both processes read the same clocks.
             Ok(Response::Granted(grant)) if !is_by_our_clocks(&grant) => {
                 self.disconnect(&"it has other clocks than the service runner (a time namespace?)");

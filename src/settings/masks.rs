@@ -30,6 +30,8 @@ use std::ops::Range;
 
 use self::arguments::{in_argument, is_setting};
 use self::finder::{previous_items, texts_of};
+use quorate_protocol::sorting::SortOn;
+
 use super::YamlText;
 use super::cluster::{self, hash};
 use super::command::quoted;
@@ -358,7 +360,7 @@ fn with_masks(
 ) -> Vec<SecretPart> {
     // Number the keys in paths last. Users have stored files from releases that did not mask
     // them, and every other mask in such a file must still stand for the same secret.
-    ranges.sort_by_key(|range| urls::is_in_path(value, range));
+    ranges.sort_on(|range| urls::is_in_path(value, range));
 
     let mut secrets = Vec::new();
     for (index, range) in ranges.into_iter().enumerate() {
@@ -367,7 +369,7 @@ fn with_masks(
         secrets.push(SecretPart { range, mask: [PREFIX, &digits[..DIGITS]].concat(), is_setting });
     }
 
-    secrets.sort_by_key(|secret| secret.range.start);
+    secrets.sort_on(|secret| secret.range.start);
     secrets
 }
 

@@ -14,6 +14,8 @@ use netlink_packet_core::{NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, parse_ip};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use quorate_protocol::sorting::SortOn;
+
 use crate::interfaces::{family, is_in_network, octets};
 use crate::netlink::{Message, Netlink, attribute, message, number};
 
@@ -344,7 +346,7 @@ pub(crate) fn direct() -> io::Result<Vec<Route>> {
 
     let mut all: Vec<_> =
         all.iter().filter_map(MachineRoute::route).filter(Route::is_direct).collect();
-    all.sort_by_key(|it| (Reverse(it.length), it.metric));
+    all.sort_on(|it| (Reverse(it.length), it.metric));
     Ok(all)
 }
 

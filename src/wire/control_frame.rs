@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::quoted;
-use crate::control::CONTROL_FRAME_MAX;
+use crate::control::{CONTROL_FRAME_MAX, Response};
 
 /// The size of a frame's header, which holds the length of the JSON.
 const HEADER_BYTES: usize = 4;
@@ -62,6 +62,12 @@ pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> Result<T, ControlFrame
     let mut body = vec![0; length];
     from.read_exact(&mut body).map_err(ControlFrameError::Stream)?;
     serde_json::from_slice(&body).map_err(ControlFrameError::Malformed)
+}
+
+/// Like [`read`]. Each crate that called that function would get its own copy of the large decoder
+/// of responses.
+pub fn read_response(mut from: &mut dyn Read) -> Result<Response, ControlFrameError> {
+    read(&mut from)
 }
 
 /// Reads the four bytes of the header. End of file before the first byte is a clean close, and is

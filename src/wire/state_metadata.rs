@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_protocol::meeting::{StartCause, Tag};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::outlook::MasterPosition;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
 use serde::{Deserialize, Serialize};
 
@@ -142,7 +143,7 @@ impl StateMetadata {
 
     /// Replaces the former clusters with `formers`, given in any order.
     pub fn with_formers(mut self, mut formers: Vec<Former>) -> Self {
-        formers.sort_by_key(|former| Reverse(former.generation));
+        formers.sort_on(|former| Reverse(former.generation));
         while formers.len() > FORMERS_MAX {
             // There are too many former clusters. Prefer to drop the oldest cluster whose members'
             // keys are not stored, because its nodes cannot be recognized anyway. If every cluster

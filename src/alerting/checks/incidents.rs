@@ -47,6 +47,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
@@ -248,7 +249,7 @@ impl IncidentTracker {
         //
         // Checks with `may_need_uplink` implicitly depend on the uplink check, so they come last.
         let mut checks: Vec<_> = config.checks.iter().collect();
-        checks.sort_by_key(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
+        checks.sort_on(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
         self.postponed.clear();
         self.present_reasons.clear();
         for (name, check) in checks {

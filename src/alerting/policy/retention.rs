@@ -7,6 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quorate_protocol::sorting::SortOn;
+
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::Incident;
 
@@ -55,6 +57,6 @@ pub fn by_priority(incidents: &[Incident]) -> Vec<usize> {
     }
 
     // The sort is stable, so the most recent incident stays first within each rank.
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.sort_on(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, index)| index).collect()
 }

@@ -56,6 +56,7 @@ mod content;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 
@@ -445,7 +446,7 @@ impl<'a> Outbox<'a> {
             due.truncate(size_of_part(due.len(), first.retry.rounds));
         }
 
-        due.sort_by_key(|it| it.notices.incident.number);
+        due.sort_on(|it| it.notices.incident.number);
         Some(self.message_of(due.into_iter().map(|it| it.notices).collect()))
     }
 
@@ -461,7 +462,7 @@ impl<'a> Outbox<'a> {
             }
         }
 
-        due.sort_by_key(|it| (!it.notices.is_open_outage(), it.retry.last));
+        due.sort_on(|it| (!it.notices.is_open_outage(), it.retry.last));
         due
     }
 

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_protocol::sorting::SortOn;
 use quorate_settings::duration;
 use quorate_settings::yaml_edit::YamlValue;
 
@@ -188,7 +189,7 @@ pub(super) fn add_contacts<'a>(
     // Add one contact for each distinct `contact_id`. The first contact gets the plain name
     // `slack`, for example, and the next one `slack 2`. So start with the alert that has the fewest
     // overrides.
-    alerts.sort_by_key(|alert| (alert.overrides().count(), alert.after_s));
+    alerts.sort_on(|alert| (alert.overrides().count(), alert.after_s));
     let mut ids = BTreeSet::new();
     let mut name_counts = BTreeMap::new();
     for alert in &alerts {

@@ -24,6 +24,7 @@ use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::mutant::{MonitorRule, keeps};
 use quorate_alerting::policy::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
 use quorate_alerting::record::{NoticeKind, Subject};
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::{one_line, shortened};
 use quorate_protocol::time::WallTime;
 use quorate_settings::cluster::hash;
@@ -75,7 +76,7 @@ impl<'a> Wording<'a> {
         let last: BTreeMap<_, _> =
             message.notices.iter().map(|notice| (notice.incident.number, notice)).collect();
         let mut latest: Vec<_> = last.into_values().collect();
-        latest.sort_by_key(|notice| {
+        latest.sort_on(|notice| {
             let verb_rank = VERBS.iter().position(|it| *it == verb(notice));
             (verb_rank, std::cmp::Reverse(phrases::severity(notice)), name(notice))
         });

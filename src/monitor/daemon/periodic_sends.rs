@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_alerting::sending::dispatch;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;
 use quorate_protocol::types::Term;
@@ -68,7 +69,7 @@ impl PeriodicSends {
         // failed most recently comes last.
         let mut senders = senders.to_vec();
         let order = lock(&failed).clone();
-        senders.sort_by_key(|node| order.iter().position(|it| it == node));
+        senders.sort_on(|node| order.iter().position(|it| it == node));
 
         let started = spawn("alert", move || {
             let mut reasons = Vec::new();

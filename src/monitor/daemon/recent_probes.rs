@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorate_alerting::observation::{FailedTry, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::{NodeReport, ReportTable};
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
@@ -122,7 +123,7 @@ impl RecentProbes {
             }
         }
 
-        list.sort_by_key(|(_, result)| Reverse(result.began));
+        list.sort_on(|(_, result)| Reverse(result.began));
         list.truncate(RESULTS_MAX);
         list
     }

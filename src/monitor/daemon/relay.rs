@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate_alerting::record::currency::Confirmation;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;
 use quorate_protocol::types::{NodeId, Position};
@@ -64,7 +65,7 @@ fn fetch_from_any_voter(monitor: &Monitor, master: Option<&str>) -> Option<Relay
     // Ask the peer that supplied the last copy first. Ask the master last, because it is usually
     // the node that cannot be reached.
     let mut peers = monitor.other_voters();
-    peers.sort_by_key(|it| (Some(it) != last_peer.as_ref(), Some(&**it) == master));
+    peers.sort_on(|it| (Some(it) != last_peer.as_ref(), Some(&**it) == master));
 
     for peer in &peers {
         match fetch(monitor, peer) {

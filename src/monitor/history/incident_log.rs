@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_alerting::policy::retention;
 use quorate_alerting::record::{CheckState, Incident, Record};
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::time::WallTime;
 use quorate_wire::json;
 
@@ -137,7 +138,7 @@ impl IncidentLog {
         // Move the old incidents to the back of `order`. An incident is old if it ended more than
         // `OF_INTEREST` before `latest`. The sort is stable, so the old and the recent incidents
         // each stay ordered by priority.
-        order.sort_by_key(|index| self.0[*index].ended < Some(latest.before(OF_INTEREST)));
+        order.sort_on(|index| self.0[*index].ended < Some(latest.before(OF_INTEREST)));
         order
     }
 }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::durable::Identity;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::types::Term;
 use quorate_system::cgroup::Cgroup;
 use quorate_system::environment_scan::{EnvironmentScan, Marks, command_of};
@@ -140,7 +141,7 @@ impl ProcessSearch {
         for list in [&mut found.orphaned, &mut found.supervised] {
             list.retain(|process| !process.is_dead());
             // One process may have been found in several ways.
-            list.sort_by_key(Process::id);
+            list.sort_on(Process::id);
             list.dedup_by_key(|process| process.id());
         }
 

@@ -3,6 +3,7 @@
 pub mod types;
 pub mod time;
 pub mod text;
+pub mod sorting;
 pub mod signal;
 pub mod timing;
 pub mod backoff;

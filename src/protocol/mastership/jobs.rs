@@ -22,6 +22,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::data::signal::killed_by;
+use crate::data::sorting::SortOn;
 use crate::data::text::{Name, one_line};
 use crate::data::time::{WallTime, as_ms};
 use crate::mastership::job_mutant::{JobRule, keeps};
@@ -539,7 +540,7 @@ impl JobRecord {
         let all =
             self.jobs.iter().flat_map(|(name, job)| job.runs.iter().map(move |it| (name, it)));
         let mut changed: Vec<_> = all.filter(|(_, run)| run.change > seen).collect();
-        changed.sort_by_key(|(_, run)| run.change);
+        changed.sort_on(|(_, run)| run.change);
         changed
     }
 

@@ -19,6 +19,7 @@ use crate::data::effects::{Alarm, Event};
 use crate::data::membership::Member;
 use crate::data::message::{Message, Released, VoteRefusal, VoteReply, VoteRequest, VoterDecision};
 use crate::data::quorum::{self, VoteResult, VoteTally};
+use crate::data::sorting::SortOn;
 use crate::data::types::{Moment, NodeId, Nonce, Position, Term};
 #[cfg(test)]
 use crate::mutant;
@@ -415,7 +416,7 @@ impl Candidate {
         // `ends` holds the times at which the refusing voters become free to vote again. This node
         // needs `missing` more votes, so return the time at which that many voters are free.
         let mut ends: Vec<Moment> = ends.collect();
-        ends.sort_by_key(|end| end.boot_ns);
+        ends.sort_on(|end| end.boot_ns);
         ends.get(missing - 1).copied()
     }
 

@@ -31,6 +31,7 @@ use core::time::Duration;
 use crate::data::effects::StopReason;
 use crate::data::message::HandoverRefusal;
 use crate::data::outlook::NextStep;
+use crate::data::sorting::SortOn;
 use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
@@ -496,7 +497,7 @@ impl HandoverCheck<'_> {
             .into_iter()
             .filter_map(|id| choices.iter().find(|choice| choice.id == id))
             .collect();
-        chosen.sort_by_key(|choice| choice.prospect);
+        chosen.sort_on(|choice| choice.prospect);
         chosen.into_iter().map(|choice| choice.id.clone()).collect()
     }
 

@@ -38,6 +38,7 @@ mod members;
 mod move_causes;
 mod one_way_links;
 mod placement;
+mod sorting;
 mod second_chances;
 mod shared_failures;
 mod policies;

@@ -30,6 +30,7 @@ use std::io;
 use std::net::IpAddr;
 
 use log::Level;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::types::Moment;
 use quorate_settings::route::ServiceRoute;
 use quorate_settings::service::Service;
@@ -438,7 +439,7 @@ impl Addresses {
 
         // Add routes without a gateway first, because another route may need them to reach its
         // gateway.
-        ready.sort_by_key(|index| self.routes[*index].route.gateway.is_some());
+        ready.sort_on(|index| self.routes[*index].route.gateway.is_some());
         for index in ready {
             self.sync_route(index, lifetime);
         }

@@ -10,6 +10,7 @@
 use std::io;
 
 use log::Level;
+use quorate_protocol::sorting::SortOn;
 use quorate_system::interfaces::{AssignedAddress, Interface, PrefixRoute};
 use quorate_system::logger::repeated;
 use quorate_system::routes::{self, MachineRoute, Route, RouteChange};
@@ -257,7 +258,7 @@ impl Addresses {
 
             // Put routes without a gateway first, because another route may need them to reach its
             // gateway.
-            saved.sort_by_key(|saved| saved.route().is_some_and(|route| route.gateway.is_some()));
+            saved.sort_on(|saved| saved.route().is_some_and(|route| route.gateway.is_some()));
             saved.into_iter().map(|route| SavedRoute { route, is_withdrawn: false }).collect()
         });
     }

@@ -11,6 +11,7 @@
 //! in memory, and are forgotten when the service gives up the address.
 
 use log::Level;
+use quorate_protocol::sorting::SortOn;
 use quorate_system::interfaces::{AssignedAddress, Interface};
 use quorate_system::logger::repeated;
 use quorate_system::routes::{self, MachineRoute, Route, RouteChange};
@@ -113,7 +114,7 @@ impl Addresses {
 
         // Restore routes without a gateway first, because another route may need them to reach its
         // gateway.
-        all.sort_by_key(|step_route| {
+        all.sort_on(|step_route| {
             step_route.route.gateway.is_some() || step_route.reported.is_multipath()
         });
         for step_route in all.iter_mut().filter(|step_route| step_route.may_be_missing) {

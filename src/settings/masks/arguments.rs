@@ -14,6 +14,8 @@ use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::ops::Range;
 
+use quorate_protocol::sorting::SortOn;
+
 use super::finder::{HIDDEN, is_sensitive, secrets_from, texts_of};
 
 /// The minimum length, in bytes, of a partial secret that is redacted at the end of truncated
@@ -78,7 +80,7 @@ pub fn without_arguments(output: &str, arguments: &[String]) -> String {
     secrets.retain(|secret| !secret.is_empty());
 
     // Replace longer secrets first, because one secret may contain another.
-    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets.sort_on(|secret| Reverse(secret.len()));
     let mut text = secrets.iter().fold(output.to_owned(), |text, it| text.replace(it, HIDDEN));
 
     // If the output was truncated in the middle of a secret, it ends with a prefix of that secret.

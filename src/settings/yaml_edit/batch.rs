@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quorate_protocol::sorting::SortOn;
+
 use super::{
     TextChange, UNUSUAL, YamlEdit, YamlEditError, YamlValue, apply, apply_edit, entries, verified,
 };
@@ -66,7 +68,7 @@ pub(super) fn apply_independent(
             edits.push((apply::edit(&spans, change)?, change));
         }
     }
-    edits.sort_by_key(|(edit, _)| edit.place.start);
+    edits.sort_on(|(edit, _)| edit.place.start);
 
     let mut after = spans.text.to_owned();
     let mut expected = text.tree().clone();

@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_protocol::sorting::SortOn;
+
 use super::entries::named;
 use super::{
     FILE, TextChange, UNUSUAL, YamlEdit, YamlEditError, YamlValue, apply_edits, batch, places,
@@ -296,7 +298,7 @@ impl<'a> Removal<'a> {
     fn effects(&self) -> Vec<SideEffect> {
         let (windows, mut others): (Vec<_>, Vec<_>) =
             self.dangling.iter().partition(|mention| self.empties_window(mention));
-        others.sort_by_key(|mention| (mention.name, mention.keys));
+        others.sort_on(|mention| (mention.name, mention.keys));
 
         // Write one sentence for each removed name and each key that referred to it, such as
         // `needs`. The sentence lists all affected entries.

@@ -43,6 +43,6 @@ impl StopNotice {
         stream.set_read_timeout(Some(timeout))?;
         let request = Request::Service { request: ServiceRequest::Stopped { run: self.run } };
         control_frame::write(&mut stream, &request).map_err(io::Error::other)?;
-        control_frame::read(&mut stream).map_err(io::Error::other)
+        control_frame::read_response(&mut stream).map_err(io::Error::other)
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_alerting::record::Announcement;
 use quorate_monitor::daemon::report::time;
 use quorate_monitor::formats::PublicState;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::time::WallTime;
 use quorate_wire::http::HttpResponse;
 use quorate_wire::json;
@@ -103,7 +104,7 @@ fn entries(status: &PublicStatus) -> Vec<Entry> {
     }
 
     // Among entries with the same time, the one that was added last comes first.
-    entries.sort_by_key(|entry| entry.at);
+    entries.sort_on(|entry| entry.at);
     entries.reverse();
     entries
 }

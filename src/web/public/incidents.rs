@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_alerting::record::Incident;
 use quorate_monitor::formats::PublicState;
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
@@ -50,7 +51,7 @@ pub(super) fn of_visitors(all: &[Incident]) -> Vec<PublicIncident> {
         }
     }
 
-    merged.sort_by_key(|it| Reverse((it.ended.is_none().then_some(it.state), it.number)));
+    merged.sort_on(|it| Reverse((it.ended.is_none().then_some(it.state), it.number)));
     merged
 }
 

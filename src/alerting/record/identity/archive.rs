@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_protocol::sorting::SortOn;
 use quorate_protocol::text::Name;
 
 use crate::record::{Incident, Record, Subject};
@@ -54,7 +55,7 @@ impl Record {
         });
 
         archived.append(&mut own);
-        archived.sort_by_key(|incident| incident.number);
+        archived.sort_on(|incident| incident.number);
         archived
     }
 

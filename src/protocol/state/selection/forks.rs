@@ -16,6 +16,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::data::outlook::{FORKS_MAX, Fork, KnownLoss, MasterPosition};
+use crate::data::sorting::SortOn;
 use crate::data::types::{Moment, NodeId};
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
@@ -100,7 +101,7 @@ impl NodeState {
 
         // The former master comes first, because the number of records is limited.
         let mut voters: Vec<_> = self.other_voters().filter(|voter| voter.may_lead()).collect();
-        voters.sort_by_key(|voter| voter.id != last.master);
+        voters.sort_on(|voter| voter.id != last.master);
         for voter in voters {
             if let Some(earlier) = forks.get_mut(&voter.id) {
                 // The earlier fork still holds, unless this node's own data ends before it.

@@ -41,6 +41,7 @@ use core::time::Duration;
 
 use crate::data::fitness::Suitability;
 use crate::data::outlook::NextStep;
+use crate::data::sorting::SortOn;
 use crate::data::types::{Moment, NodeId};
 use crate::mutant::{Mutation, Rule};
 use outages::{Outage, OutageHistory, Workload};
@@ -179,7 +180,7 @@ fn decide_repair(facts: &Facts<'_>) -> Placement {
     // then.
     let move_time = due.latest(facts.now);
     choices.retain(|it| move_time.has_surely_reached(it.eligible_from));
-    choices.sort_by_key(|it| it.prospect);
+    choices.sort_on(|it| it.prospect);
     let Some(best) = choices.first() else { return Placement::Stay(NextStep::AwaitNode) };
 
     if !facts.now.has_surely_reached(due) {

@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 use crate::data::fitness::{Doubt, Suitability, Unfitness};
 use crate::data::membership::Member;
 use crate::data::message::PeerState;
+use crate::data::sorting::SortOn;
 use crate::data::types::{Label, Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
@@ -47,9 +48,9 @@ impl NodeState {
     ) -> Vec<&'a Member> {
         let mut ordered = preference::order(self, members, now);
         if self.prefers_newest_copy() {
-            ordered.sort_by_key(|member| Reverse(self.estimated_freshness(member, now)));
+            ordered.sort_on(|member| Reverse(self.estimated_freshness(member, now)));
         }
-        ordered.sort_by_key(|member| self.severity_of(&member.id, now));
+        ordered.sort_on(|member| self.severity_of(&member.id, now));
         ordered
     }
 
