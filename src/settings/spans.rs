@@ -72,6 +72,15 @@ impl<'a> Spans<'a> {
         Some(span)
     }
 
+    /// Returns whether the byte at `offset` is part of a value in quotes.
+    pub fn is_quoted(&self, offset: usize) -> bool {
+        let mut span = &self.root;
+        while let Some(child) = span.children.iter().find(|it| it.value.contains(&offset)) {
+            span = child;
+        }
+        span.children.is_empty() && self.text[span.value.clone()].starts_with(['"', '\''])
+    }
+
     /// Returns the range of the value at `path`, including its quotes or brackets.
     pub fn value(&self, path: &[Step]) -> Option<Range<usize>> {
         Some(self.find(path)?.value.clone())

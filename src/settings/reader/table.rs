@@ -231,12 +231,13 @@ impl<'a> Table<'a> {
 
     /// Fails if one of the two keys is set without the other.
     pub fn require_together(&self, first: &str, second: &str) -> Result<(), ConfigError> {
-        let missing = match (self.lookup(first), self.lookup(second)) {
-            (None, Some(_)) => first,
-            (Some(_), None) => second,
+        let (field, missing) = match (self.lookup(first), self.lookup(second)) {
+            (None, Some(field)) => (field, first),
+            (Some(field), None) => (field, second),
             _ => return Ok(()),
         };
-        Err(self.missing(missing, &format!("`{first}` and `{second}` must be set together")))
+        let problem = field.problem(format!("{} is set without `{missing}`", field.name()));
+        Err(problem.hint("set both, or neither"))
     }
 
     /// Rejects any key that is not in `valid`, the keys that apply to a check of this `kind`.

@@ -68,7 +68,7 @@ fn replace(
     // The old value is either missing (`key:`), or is a list or mapping, which may start on the
     // next line. In both cases, replace everything from the colon to the end of the value.
     let place = spans.colon_end(path).ok_or(UNUSUAL)?..value.end;
-    if may_contain_comment(&spans.text[place.clone()]) {
+    if may_contain_comment(spans, place.clone()) {
         return Err(COMMENTED);
     }
     Ok(Edit { place, text: format!(" {}", new.to_yaml()) })
@@ -148,7 +148,7 @@ fn cut_entry(spans: &Spans<'_>, path: &[Step], key: &str) -> Result<Edit, YamlEd
     let previous = at.checked_sub(1).and_then(entry_range);
 
     if spans.is_flow(path).ok_or(UNUSUAL)? {
-        return Ok(cut_in_brackets(spans.text, previous, removed, entry_range(at + 1)));
+        return Ok(cut_in_brackets(spans, previous, removed, entry_range(at + 1)));
     }
 
     let begin = line_start(spans.text, removed.start);
@@ -162,7 +162,7 @@ fn cut_entry(spans: &Spans<'_>, path: &[Step], key: &str) -> Result<Edit, YamlEd
     // the dash.
     let next = entry_range(at + 1).ok_or(UNUSUAL)?;
     let place = removed.start..next.start;
-    if may_contain_comment(&spans.text[line_end(spans.text, removed.end)?..next.start]) {
+    if may_contain_comment(spans, line_end(spans.text, removed.end)?..next.start) {
         return Err(COMMENTED);
     }
     Ok(Edit { place, text: String::new() })
@@ -216,7 +216,7 @@ fn cut_item(spans: &Spans<'_>, path: &[Step], index: usize) -> Result<Edit, Yaml
 
     if spans.is_flow(path).ok_or(UNUSUAL)? {
         let previous = index.checked_sub(1).and_then(item_range);
-        return Ok(cut_in_brackets(spans.text, previous, removed, item_range(index + 1)));
+        return Ok(cut_in_brackets(spans, previous, removed, item_range(index + 1)));
     }
 
     let begin = line_start(spans.text, removed.start);
@@ -229,18 +229,19 @@ fn cut_item(spans: &Spans<'_>, path: &[Step], index: usize) -> Result<Edit, Yaml
 /// Removes the element at `removed` from a collection in brackets, together with one adjacent
 /// comma. Comments are preserved. `previous` and `next` are the ranges of the element's neighbours.
 fn cut_in_brackets(
-    text: &str,
+    spans: &Spans<'_>,
     previous: Option<Range<usize>>,
     removed: Range<usize>,
     next: Option<Range<usize>>,
 ) -> Edit {
+    let text = spans.text;
     let place = match (previous, next) {
         // Remove the element and the comma after it.
-        (_, Some(next)) if !may_contain_comment(&text[removed.end..next.start]) => {
+        (_, Some(next)) if !may_contain_comment(spans, removed.end..next.start) => {
             removed.start..next.start
         }
         // Remove the last element and the comma before it.
-        (Some(previous), None) if !may_contain_comment(&text[previous.end..removed.start]) => {
+        (Some(previous), None) if !may_contain_comment(spans, previous.end..removed.start) => {
             previous.end..removed.end
         }
         (_, Some(_)) => {
@@ -304,8 +305,12 @@ fn newline_of(text: &str) -> &'static str {
     if text[..first].ends_with('\r') { "\r\n" } else { "\n" }
 }
 
-/// Returns whether `part` may contain a comment, that is, a `#` at its start or after white space.
-fn may_contain_comment(part: &str) -> bool {
-    part.match_indices('#')
-        .any(|(at, _)| part[..at].chars().next_back().is_none_or(char::is_whitespace))
+/// Returns whether the text at `place` may contain a comment, that is, a `#` outside of quotes at its
+/// start or after white space.
+fn may_contain_comment(spans: &Spans<'_>, place: Range<usize>) -> bool {
+    let part = &spans.text[place.clone()];
+    part.match_indices('#').any(|(at, _)| {
+        part[..at].chars().next_back().is_none_or(char::is_whitespace)
+            && !spans.is_quoted(place.start + at)
+    })
 }

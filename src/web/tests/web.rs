@@ -359,6 +359,7 @@ fn a_form_reaches_each_key_of_a_short_form() {
             json!([url, method]),
             contact("{url: 'https://b.example/', method: PUT}"),
         ),
+        (check("{body: ['a #1', b]}"), json!([expect("body")]), check("{body: 2xx}")),
         (check("ok"), json!([expect("body")]), check("{body: 2xx}")),
         (check("[a, b]"), json!([expect("absent")]), check("{body: [a, b], absent: 2xx}")),
     ] {
