@@ -57,7 +57,12 @@ impl IncidentLog {
             });
 
             // As the incident's end, use the time at which its subject entered its current state. A
-            // subject without a state was removed from cluster.yaml, so use the current time.
+            // subject without a state was removed from cluster.yaml, so use the current time. The
+            // end is just as unknown if the check is still down with its dependency.
+            let state = state.filter(|it| {
+                !incident.is_dependent
+                    || !matches!(it.state, CheckState::Unreachable | CheckState::Unknown)
+            });
             let ended = Some(state.map_or(now, |state| state.since).max(incident.since));
             self.add(Incident {
                 ended,

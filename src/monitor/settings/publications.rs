@@ -7,6 +7,9 @@
 //! - It changes the check's `public`, which would have that effect by itself.
 //! - It gives a page to a group that has none, or removes the page. Only a new page takes checks
 //!   from the main page without a question.
+//!
+//! A hidden check that joins the group of a page counts too, because `public` would then publish its
+//! past without a question.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,12 +43,20 @@ pub(super) fn review(
 
     let mut gains = BTreeMap::<&str, Vec<&str>>::new();
     let mut losses = BTreeMap::<&str, Vec<&str>>::new();
+    let mut hidden_gains = BTreeMap::<&str, Vec<&str>>::new();
     let mut renamed = Vec::new();
     for Kept { old, new } in kept_checks(before, after, renames) {
         let was_on = former_pages(old.group.as_ref(), old.is_public);
         let is_on = after.pages_showing(new.group.as_ref(), new.is_public);
         if old.name != new.name && !was_on.is_disjoint(&is_on) {
             renamed.push(&*new.name);
+        }
+
+        if new.is_public == Some(false) && old.group != new.group {
+            let former = former_pages(old.group.as_ref(), None);
+            for page in after.pages_showing(new.group.as_ref(), None).difference(&former) {
+                hidden_gains.entry(page).or_default().push(&new.name);
+            }
         }
 
         // A key that a replaced entry merely lacks may have been forgotten.
@@ -81,11 +92,18 @@ pub(super) fn review(
         let checks = listed(checks);
         format!("{page} begins to show {checks}, including the uptime and the past incidents")
     });
+    let hidden_gains = hidden_gains.iter().map(|(page, checks)| {
+        let page = describe(page);
+        let checks = listed(checks);
+        format!(
+            "{page} gains {checks}, with the uptime and the past incidents, once no longer hidden"
+        )
+    });
     let losses = losses
         .iter()
         .map(|(page, checks)| format!("{} stops showing {}", describe(page), listed(checks)));
     PagesReview {
-        side_effects: gains.chain(losses).collect(),
+        side_effects: gains.chain(hidden_gains).chain(losses).collect(),
         renamed_badges: (!renamed.is_empty()).then(|| {
             format!("the URLs of the badges of {} change with the name", listed(&renamed))
         }),

@@ -319,6 +319,20 @@ fn an_incident_is_archived_even_if_the_record_dropped_it_before_showing_its_end(
 }
 
 #[test]
+fn an_outage_behind_a_dependency_that_vanishes_has_recovered_only_if_its_check_is_up() {
+    let outage = Incident::new(1, subject("shop"), "".into(), at(10));
+    let dependent_outages = vec![Incident { is_dependent: true, ..outage }];
+    let before = Record { dependent_outages, ..record(Unreachable) };
+
+    for (state, end) in [(Unreachable, (Some(at(99)), true)), (Up, (Some(at(50)), false))] {
+        let node = Node::new();
+        node.history.note_incidents(&before, &record(state), at(99));
+        let archived = node.history.incidents(at(0), at(99));
+        assert_eq!((archived[0].ended, archived[0].is_withdrawn), end);
+    }
+}
+
+#[test]
 fn large_outages_do_not_displace_the_earlier_incidents_of_a_check() {
     let ended = |name: &str, number: u64, second: u64| Incident {
         ended: Some(at(second + 60)),

@@ -32,7 +32,7 @@ pub enum ConflictKind {
     /// The entry has this name now.
     RenamedEntry(String),
     RemovedEntry,
-    /// The form changes a key that only the former kind of the entry has.
+    /// One of the two edits changes the kind of the entry, on which the keys of the other depend.
     OtherKind,
 }
 
@@ -130,7 +130,7 @@ impl<'a> ConcurrentEdits<'a> {
     }
 
     /// Returns the conflict if `path` leads to a key that depends on the kind of its entry, and that
-    /// kind was changed.
+    /// kind was changed. Choosing another kind conflicts with any change of the entry.
     fn of_kind(&self, path: &[PathStep]) -> Option<Conflict> {
         let [PathStep::Name(list), PathStep::Name(name), PathStep::Name(key), ..] = path else {
             return None;
@@ -142,14 +142,21 @@ impl<'a> ConcurrentEdits<'a> {
         };
 
         let entry = &path[..2];
-        let kind = kind_of(self.newest_value(entry))?;
+        let old = value_at(self.base.source.tree(), entry);
+        let theirs = self.newest_value(entry);
+        let old_kind = kind_of(old)?;
         let is_common = mapping.groups.iter().copied().flatten().any(|it| it.name == key);
-        if is_common || kind_of(value_at(self.base.source.tree(), entry))? == kind {
-            return None;
-        }
+        let chooses_kind = key != old_kind && mapping.kinds.iter().any(|it| it.key.name == key);
 
-        let noun = noun_of(list);
-        let message = format!("another operator has just changed the kind of the {noun} `{name}`");
+        let what = if !is_common && kind_of(theirs)? != old_kind {
+            "the kind of the"
+        } else if chooses_kind && theirs != old {
+            "the"
+        } else {
+            return None;
+        };
+        let message =
+            format!("another operator has just changed {what} {} `{name}`", noun_of(list));
         Some(Conflict { path: entry.to_vec(), kind: ConflictKind::OtherKind, message })
     }
 

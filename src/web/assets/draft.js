@@ -12,6 +12,8 @@ import { currentDocument, post, query } from './session.js';
 export const valueAt = (tree, path) => path.reduce((value, step) =>
   Array.isArray(value) && typeof step === 'string' ? value.find(entry => `${entry.name ?? entry.id ?? entry}` === step) : value?.[step], tree);
 
+export const REBASED = 'the form now has their version, with those of your changes that still apply: check it, and save again';
+
 export class Draft {
   /** Begins a form for the value at `path`, on the newest cluster.yaml. */
   static async open(path) {
@@ -38,6 +40,7 @@ export class Draft {
   #body(changes, more) {
     const missing = this.field.missing(), fault = missing ? { reason: 'this is required', path: [missing] } : this.field.fault();
     if (fault) throw new Refusal(422, { reason: fault.reason, path: [...this.path, ...fault.path] });
+    if (this.isRemoved && hasMasks(this.field.read())) throw new Refusal(422, { reason: 'the stored secrets were removed with the entry: enter each of them again' });
     return { base: this.revision, changes, shown: this.shown, ...more };
   }
 
@@ -81,14 +84,15 @@ export class Draft {
     }
 
     this.shown = { revision, paths: conflicts.map(conflict => conflict.path) };
+    const isRebased = conflicts.some(conflict => conflict.has_other_kind), { length } = conflicts;
     const others = conflicts.flatMap(({ path, reason, new_name: newName, has_other_kind: hasOtherKind }) => {
       this.newName = newName ?? this.newName;
       if (newName) return `${asSentence(reason)} Save again to make your changes there.`;
-      if (hasOtherKind) return `${asSentence(reason)} The form now has their version, with those of your changes that still apply. Check it, and save again.`;
-      const text = `${asSentence(reason)} Save again to replace that.`;
-      return this.fail(path, text, true) ? [] : `At \`${path.join('.')}\`: ${text}`;
+      if (hasOtherKind) return `${asSentence(reason)} ${asSentence(REBASED)}`;
+      const text = `${asSentence(reason)} Save again to replace that.${length > 1 ? ` This form has ${length} conflicts, so look at the others first.` : ''}`;
+      return this.fail(path, text, true) || isRebased ? [] : `At \`${path.join('.')}\`: ${text}`;
     });
-    if (conflicts.some(conflict => conflict.has_other_kind)) {
+    if (isRebased) {
       Object.assign(this, { revision, shown: undefined, path: [this.path[0], this.newName ?? this.path[1]] });
       this.field.rebase(valueAt(this.tree, this.path));
     }

@@ -104,11 +104,11 @@ export function mappingField({ keys, kinds }, pairs, context) {
     atFirst = fields;
   }
 
-  /** Continues with the values `newest`, which are of another kind. The fields that the user has changed stay, and so does a kind that the user has chosen. */
+  /** Continues with the values `newest`, which may be of another kind. The fields that the user has changed stay, and so does a kind that the user has chosen. */
   function rebase(newest) {
     const chosen = chooser.value, former = storedKind();
-    made.forEach((own, id) => (id === idOf(former) || !own.changes([]).length) && made.delete(id));
     pairs = newest;
+    made.forEach((own, id) => (id === idOf(former) && former !== storedKind() || !own.changes([]).length) && made.delete(id));
     begin();
     if (chosen !== former.name) Object.assign(chooser, { value: chosen }).onchange();
   }

@@ -160,7 +160,7 @@ function textInput(key, value, suggestions) {
 }
 
 function switchInput(key, value) {
-  const isOn = value === undefined ? undefined : /^(true|yes|on)$/i.test(value), usual = { '`true`': true, '`false`': false, off: false }[key.default?.split(', except')[0]];
+  const isOn = value === undefined ? undefined : /^(true|yes|on)$/i.test(value), usual = { '`true`': true, '`false`': false, off: false }[key.default?.replace(/^off, except.*/, 'off')];
   if (usual === undefined) {
     return { input: select([['', 'Default'], ['true', 'Yes'], ['false', 'No']], `${isOn}`), parse: text => text === 'true' };
   }
@@ -242,7 +242,8 @@ export function valueField(key, value, label, { signs, suggestions }) {
   const parts = labelled(label, input, help.flat().filter(Boolean).join(' '), [extra, secrets.controls(input)]);
   const field = wholeField(parts, value, () => secrets.restore(text().trim() ? parse(text()) : undefined));
   field.fault = () => {
-    const reason = text().trim() && fault?.(text());
+    const isSpaces = key.type === 'verbatim' && /^ +$/.test(text());
+    const reason = isSpaces ? 'this has only spaces: remove them, or add a text' : text().trim() && fault?.(text());
     return reason && { reason, path: [] };
   };
   return key.shape === 'pairs' ? byName(field, value) : field;

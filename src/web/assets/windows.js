@@ -3,7 +3,7 @@
 import { boxes, groupsOf, listOf, namesOf, someOf } from './choices.js';
 import { action, confirmed, openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { Draft } from './draft.js';
+import { Draft, REBASED } from './draft.js';
 import { HOUR, joined, moment } from './format.js';
 import { isSame, labelled, select, utcTime, wholeField } from './inputs.js';
 import { listPanel, pill } from './parts.js';
@@ -50,17 +50,26 @@ const indexOf = (tree, planned) => listOf(tree.silences).findIndex(other => isSa
 
 const GONE = 'another operator has just changed or removed this window';
 
-/** Saves `planned` in place of the window `original`; without one, as a new window. */
-async function saveWindow(draft, planned, original) {
-  const { revision, tree } = await currentDocument(), index = original ? indexOf(tree, original) : listOf(tree.silences).length;
+/** Saves `planned` in place of the window `draft.original`; without one, as a new window. */
+async function saveWindow(draft, planned) {
+  const { original } = draft, { revision, tree } = await currentDocument(), index = original ? indexOf(tree, original) : listOf(tree.silences).length;
   // Otherwise the node tells by the earlier revision whether this request has been made already.
-  if (original && index >= 0) draft.revision = revision;
+  if (original && index >= 0) Object.assign(draft, { revision, tree });
   if (index >= 0) draft.path[1] = index;
-  await draft.save([original ? { path: draft.path, set: planned } : { path: ['silences'], add: planned }]);
+  await draft.save([original ? { path: draft.path, set: planned } : { path: ['silences'], add: planned }]).catch(async error => {
+    if (!error.body?.conflicts) throw error;
+    // If there is one new window, it is what the other operator has made of the original.
+    const { tree: newest } = await currentDocument(), added = listOf(newest.silences).filter(other => indexOf(draft.tree, other) < 0);
+    const isKept = indexOf(newest, original) >= 0;
+    if (isKept) throw new Refusal(409, { reason: 'another operator has just changed the list of windows', hint: 'save again' });
+    draft.original = added.length === 1 ? added[0] : undefined;
+    if (draft.original) draft.field.rebase(draft.original);
+    throw new Refusal(409, { reason: GONE, hint: draft.original ? REBASED : 'save again to add yours as a new window' });
+  });
 }
 
-/** Opens the form with the values `pairs`. Its schedules become kinds. `original` is the window that it edits, if any. */
-function openForm(title, draft, pairs, original) {
+/** Opens the form with the values `pairs`. Its schedules become kinds. */
+function openForm(title, draft, pairs) {
   const { keys } = draft.declarations.silences, key = name => keys.find(own => own.name === name);
   const kinds = SCHEDULES.map(name => ({ key: key(name), options: name === 'from' ? [key('until')] : [] }));
   const old = partsOf(pairs.daily ?? pairs.weekly ?? pairs.monthly ?? `02:00-04:00 ${Intl.DateTimeFormat().resolvedOptions().timeZone}`);
@@ -74,12 +83,7 @@ function openForm(title, draft, pairs, original) {
     const planned = draft.field.read();
     // As `quorate silence --group` writes it, whose `--end` then finds the window.
     if (Array.isArray(planned.group) && planned.group.length === 1) [planned.group] = planned.group;
-    await saveWindow(draft, planned, original).catch(error => {
-      if (!error.body?.conflicts) throw error;
-      // Saving again must not overwrite the window that has taken this one's index.
-      original = undefined;
-      throw new Refusal(409, { reason: GONE, hint: 'save again to add yours as a new window' });
-    });
+    await saveWindow(draft, planned);
     return 'The maintenance is planned.';
   };
   const mapping = { keys: keys.filter(own => !(own.name in examples)), kinds };
@@ -99,8 +103,7 @@ function pathOf(tree, planned) {
 
 async function editWindow(planned) {
   const draft = await Draft.open([]);
-  draft.path = pathOf(draft.tree, planned);
-  openForm('Edit maintenance', draft, planned, planned);
+  openForm('Edit maintenance', Object.assign(draft, { path: pathOf(draft.tree, planned), original: planned }), planned);
 }
 
 function scheduleText({ from, until, daily, weekly, monthly }) {

@@ -118,6 +118,8 @@ impl PublicStatus {
 
         let announcements = view.record.announcements.iter();
         let withdrawn = announcements.filter(|it| *it.page == *name && it.withdrawn.is_some());
+        // A page may lose a check twice during one incident, which has only one closing entry.
+        let withdrawn: BTreeMap<_, _> = withdrawn.map(|it| (it.incident, it)).collect();
 
         Self {
             name: name.to_owned(),
@@ -125,7 +127,7 @@ impl PublicStatus {
             now: view.now.wall,
             incidents: incidents::on_page(&facts.incidents, &names),
             notes: notes.cloned().collect(),
-            withdrawn: withdrawn.cloned().collect(),
+            withdrawn: withdrawn.into_values().cloned().collect(),
             checks,
         }
     }

@@ -47,7 +47,12 @@ struct Subscriber {
 
 impl Subscriber {
     fn poll(&mut self, site: &Site, counts: &mut BTreeMap<String, usize>, place: &str) {
-        for item in site.json("feed.json")["items"].as_array().unwrap().iter().rev() {
+        let feed = site.json("feed.json");
+        let items = feed["items"].as_array().unwrap();
+        let ids: BTreeSet<_> = items.iter().map(|item| item["id"].to_string()).collect();
+        assert_eq!(ids.len(), items.len(), "{place}: an id is repeated in {feed}");
+
+        for item in items.iter().rev() {
             if !self.ids.insert(item["id"].to_string()) {
                 continue;
             }

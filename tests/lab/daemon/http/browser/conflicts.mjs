@@ -1,12 +1,12 @@
 // Two operators edit one contact, window or revision. The command line plays the other operator.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { DESKTOP, eventually, look, nodes, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb, startSite } from './operator.mjs';
 
 const [alpha] = nodes;
-const [{ link }, site] = await Promise.all([enableWeb(), startSite()]);
+const [{ urls, link }, site] = await Promise.all([enableWeb(), startSite()]);
 const anna = await Operator.at(link, DESKTOP), { page, dialog } = anna;
 
 const run = line => quorate(alpha, ...line.replaceAll('SITE', site.url).split(' '));
@@ -158,5 +158,36 @@ await play({
     await look(page, 'window');
     await anna.finish('Save', 'planned');
     assert.deepEqual(await schedules(), ['04:00-04:30 UTC', '03:00-03:45 UTC']);
+  },
+
+  async 'a window that was changed meanwhile keeps that change'() {
+    const file = `${alpha.state}/../edited.yaml`;
+    await anna.begin(/^Edit: Every day from 04/);
+    writeFileSync(file, (await run('show')).replace('04:00-04:30', '05:00-05:30'));
+    await run(`apply ${file}`);
+    await anna.enter({ Title: 'Patches' });
+    await saveAndSee('now has their version');
+    await anna.finish('Save', 'planned');
+    assert.deepEqual((await anna.stored()).silences, [{ daily: '05:00-05:30 UTC', title: 'Patches' }, { daily: '03:00-03:45 UTC' }]);
+  },
+
+  async 'another kind can be chosen although the other operator has added an option of the old one'() {
+    await run('check add site http=SITE paused=true');
+    await page.goto(`${urls.alpha}checks/site`);
+    await anna.begin('Edit');
+    await run('check set site method=HEAD every=9s');
+    await anna.enter({ Kind: ['TCP'], 'Host and port': '127.0.0.1:9' });
+    await saveAndSee('has just changed the check site');
+    await anna.finish('Save', 'Saved site.');
+    assert.deepEqual((await anna.stored()).checks, [{ name: 'site', paused: true, every: '9s', tcp: '127.0.0.1:9' }]);
+  },
+
+  async 'a switch whose default depends on the kind can be set either way'() {
+    await anna.follow('Settings');
+    await anna.begin('Edit: ops');
+    await unfold();
+    await anna.enter({ 'Report acknowledgements': ['Yes'] });
+    await anna.finish('Save', 'Saved ops.');
+    assert.equal((await contact('ops')).acknowledgements, true);
   },
 });
