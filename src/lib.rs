@@ -21,6 +21,9 @@
 //! | the election loop, which acts when a deadline is due | `src/node/core/driver/election_loop.rs` |
 //! | the mutex, and the state machine behind it | `src/node/core/driver.rs`, `src/protocol/node/mod.rs` |
 //!
+//! While a peer's sender is idle, the election loop writes the heartbeat to the socket itself, without
+//! blocking (`src/network/sending.rs`). The sender does all that may block.
+//!
 //! Each folder below `src` is a crate, whose `lib.rs` explains where to begin reading. A crate may
 //! use the crates in its "may use" column, and everything that those may use. The small build
 //! consists of these crates:

@@ -1,10 +1,11 @@
 //! The heartbeat sender, which manages the outgoing connection to a peer.
 //!
 //! There is one sender thread for each other voter, so a slow peer cannot delay the others. The
-//! thread connects to the peer, reconnects after a failure, and sends heartbeats and all other
-//! messages. The state machine decides when a heartbeat is due, in
-//! `protocol/roles/lease_renewal.rs`, and `sending.rs` writes it to the session. The peer's own
-//! messages arrive at the listener, over a separate connection.
+//! thread connects to the peer, reconnects after a failure, and sends the messages that are queued
+//! for it. The state machine decides when a heartbeat is due, in `protocol/roles/lease_renewal.rs`.
+//! While the sender thread is idle, the election thread writes that heartbeat itself, without
+//! blocking (`sending.rs`). The peer's own messages arrive at the listener, over a separate
+//! connection.
 //!
 //! A connection is opened by one of two routes. Normally this node *dials* the peer, at its address
 //! in cluster.yaml or at an alternative address (see `Source`). If dialing fails although the peer

@@ -5,7 +5,8 @@
 //! steps the state machine and carries out the resulting `Effects`.
 //!
 //! No code blocks while it has the lock. Output to the disk, the network, clients and the log goes
-//! through bounded queues, which drop or replace entries instead of waiting.
+//! through bounded queues, which drop or replace entries instead of waiting. The exception is a
+//! small message to a peer whose queue is empty, which is written to the non-blocking socket at once.
 //!
 //! The driver's mutexes are locked in this order: `holder_record_writer`, `core`,
 //! `commit_heartbeat`. "The lock" always means `core`. Subscribers are called while it is held, so
