@@ -6,7 +6,7 @@ import { withLocalTimes } from './format.js';
 import { causes, stateOfLevel, store, subject } from './store.js';
 
 /** A longer name would push the state out of the headline on a phone. */
-const NAME_LENGTH_MAX = 24;
+const NAME_LENGTH_MAX = 50;
 
 export const isPhone = () => matchMedia('(max-width: 52rem)').matches;
 
