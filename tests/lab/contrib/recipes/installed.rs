@@ -126,7 +126,7 @@ fn the_master_steps_down_when_a_needed_voter_stops_but_not_when_it_restarts() {
             eventually("bravo runs the service, and needs alpha", || {
                 host.ask("transfer bravo");
                 let status = host.ask("status --json").stdout;
-                status.contains(r#""state":"running","node":"bravo""#)
+                status.contains(r#""text":"running on bravo""#)
                     && status.contains(r#""have":2"#)
                     && status.contains(r#""promised_to":"bravo""#)
                     && host.machine.run(&format!("/opt/quorate is-master {ON_BRAVO}")).code == 0
