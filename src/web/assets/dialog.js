@@ -141,9 +141,10 @@ export function openDialog(title, content, buttons = {}, place) {
   dialog.append(h('h2', title), form(content, all, { place, more }));
   // A closed dialog keeps no password or token.
   dialog.addEventListener('close', () => {
-    dialog.remove();
     raiseToast();
+    dialog.replaceChildren();
   });
+  for (const closed of main.querySelectorAll('dialog:not([open])')) closed.remove();
   main.append(dialog);
   dialog.showModal();
   // The browser has scrolled to the control with the focus, which may lie below a long text.
