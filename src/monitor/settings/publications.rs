@@ -87,23 +87,18 @@ pub(super) fn review(
     }
 
     let listed = |checks: &[&str]| names::abridged(checks, checks.len());
-    let gains = gains.iter().map(|(page, checks)| {
-        let page = describe(page);
-        let checks = listed(checks);
-        format!("{page} begins to show {checks}, including the uptime and the past incidents")
-    });
-    let hidden_gains = hidden_gains.iter().map(|(page, checks)| {
-        let page = describe(page);
-        let checks = listed(checks);
-        format!(
-            "{page} gains {checks}, with the uptime and the past incidents, once no longer hidden"
-        )
-    });
-    let losses = losses
-        .iter()
-        .map(|(page, checks)| format!("{} stops showing {}", describe(page), listed(checks)));
+    let mut side_effects = Vec::new();
+    for (pages, verb, detail) in [
+        (gains, "begins to show", ", including the uptime and the past incidents"),
+        (hidden_gains, "gains", ", with the uptime and the past incidents, once no longer hidden"),
+        (losses, "stops showing", ""),
+    ] {
+        for (page, checks) in pages {
+            side_effects.push(format!("{} {verb} {}{detail}", describe(page), listed(&checks)));
+        }
+    }
     PagesReview {
-        side_effects: gains.chain(hidden_gains).chain(losses).collect(),
+        side_effects,
         renamed_badges: (!renamed.is_empty()).then(|| {
             format!("the URLs of the badges of {} change with the name", listed(&renamed))
         }),

@@ -2,7 +2,7 @@
 //! the path `webhook.url` leads to the value of `webhook: URL`. Two operators who change different
 //! keys of that mapping then do not conflict.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::{YamlEdit, YamlValue, declaration, resolve, value_at};
 use crate::merge::is_long;
@@ -23,26 +23,27 @@ pub(super) fn stored_path(tree: &YamlNode, mut path: Vec<String>) -> Vec<String>
 
 /// Returns edits of `tree` that have the effect of `edits`, each with the index of its original.
 pub(super) fn adapted(tree: &YamlNode, edits: Vec<YamlEdit>) -> Vec<(usize, YamlEdit)> {
-    let owners: Vec<_> = edits.iter().map(|edit| owner_of(edit).map(<[_]>::to_vec)).collect();
-    let mut expanded = BTreeSet::new();
-    let mut adapted = Vec::new();
+    let mut edit_counts = BTreeMap::<Vec<String>, usize>::new();
+    for owner in edits.iter().filter_map(owner_of) {
+        *edit_counts.entry(owner.to_vec()).or_default() += 1;
+    }
 
-    for (index, (mut edit, owner)) in edits.into_iter().zip(&owners).enumerate() {
-        if let Some(path) = owner
-            && let Some((shorthand, value)) = short_form(tree, path)
-            && expanded.insert(path)
+    let mut adapted = Vec::new();
+    for (index, mut edit) in edits.into_iter().enumerate() {
+        // Only the first edit within a key finds its count, so a short form is expanded once.
+        if let Some((path, count)) = owner_of(&edit).and_then(|it| edit_counts.remove_entry(it))
+            && let Some((shorthand, value)) = short_form(tree, &path)
         {
-            let is_alone = owners.iter().filter(|other| *other == owner).count() == 1;
             // The short form of `expect` has several meanings. `2xx`, for example, is a status.
             if let YamlEdit::At(edited, _) = &mut edit
                 && edited[DEPTH..] == [shorthand]
-                && is_alone
+                && count == 1
                 && path[DEPTH - 1] != "expect"
             {
                 edited.pop();
             } else {
                 let long_form = YamlValue::Table(vec![(shorthand.to_owned(), value)]);
-                adapted.push((index, YamlEdit::At(path.clone(), Some(long_form))));
+                adapted.push((index, YamlEdit::At(path, Some(long_form))));
             }
         }
         adapted.push((index, edit));

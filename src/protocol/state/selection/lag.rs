@@ -18,8 +18,7 @@ use core::time::Duration;
 use crate::data::effects::StopReason;
 use crate::data::membership::{Member, Policy};
 use crate::data::message::{HandoverRefusal, PeerState};
-use crate::data::outlook::PrintedPosition;
-use crate::data::outlook::{Fork, GROWTH_MAX, MasterPosition, PositionService};
+use crate::data::outlook::{Fork, GROWTH_MAX, MasterPosition, PositionService, PrintedPosition};
 use crate::data::types::{Moment, NodeId};
 #[cfg(test)]
 use crate::mutant;
