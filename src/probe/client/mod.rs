@@ -10,6 +10,7 @@ pub mod known_files;
 pub(crate) mod addresses;
 pub mod stream;
 mod tls;
+mod key_shares;
 pub(crate) mod tls_offer;
 pub mod trust;
 pub mod certificate;

@@ -133,10 +133,14 @@ impl<'a> Stream<'a> {
             return Err(ClientError::remote("the server sent plain text after agreeing to TLS"));
         }
 
-        let (mut connection, verifier) = tls::connection(self.socket.client, host, protocols)?;
+        let client = self.socket.client;
+        let server = (host.to_owned(), self.trace.address);
+        let key_shares = client.context.post_quantum_servers.key_shares(&server);
+        let (mut connection, verifier) = tls::connection(client, host, protocols, key_shares)?;
         let watch = Stopwatch::start();
         let outcome = self.socket.handshake(&mut connection);
         self.trace.tls = watch.elapsed();
+        client.context.post_quantum_servers.record(server, &connection);
 
         // Record the server's certificates even if the handshake has failed.
         if let Some(chain) = verifier.presented.get() {

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_protocol::types::Hash;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{ResolvesClientCert, Resumption};
+use rustls::client::{KeyShareSelector, ResolvesClientCert, Resumption};
 use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
@@ -34,6 +34,7 @@ pub(super) fn connection(
     client: Client<'_>,
     host: &str,
     protocols: &[&str],
+    key_shares: &'static dyn KeyShareSelector,
 ) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
 
@@ -66,6 +67,7 @@ pub(super) fn connection(
         .with_client_cert_resolver(verifier.own.clone());
     // Disable session resumption, so that the server presents its certificate every time.
     config.resumption = Resumption::disabled();
+    config.kx_selector = key_shares;
     config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
 
     let name = client.transport.sni.as_deref().unwrap_or(host).trim_end_matches('.');
