@@ -231,12 +231,18 @@ impl Cell {
         Running::start(&prefix, line, File::create(node.home.with_extension("run")).unwrap())
     }
 
-    /// Injects the failure. Asserts that another node runs its program in a later term, and that no
-    /// program of an earlier term writes after that.
-    pub(super) fn assert_fails_over(mut self) {
+    /// Waits until alpha runs its programs, and returns its term. Returns `None` if mastership has
+    /// moved meanwhile, as it must if the machine stalls for longer than a lease.
+    pub(super) fn await_term_of_alpha(&self) -> Option<u64> {
         self.await_programs();
-        let term = self.stage.cluster.await_settled_on("alpha", &["bravo", "charlie"]);
+        let (master, term) = self.stage.cluster.await_settled();
+        self.stage.assert_no_overlap();
+        (master == "alpha").then_some(term)
+    }
 
+    /// Injects the failure. Asserts that another node runs its program after alpha's `term`, and
+    /// that no program of an earlier term writes after that.
+    pub(super) fn assert_fails_over(mut self, term: u64) {
         self.inject_failure();
         if self.awaits_operator() {
             self.restart_daemon_as_advised();

@@ -26,6 +26,8 @@ use crate::support::skipping::{NO_CELLS, skip};
 
 /// How many cells run in parallel.
 const THREADS: usize = 16;
+/// How often a cell is set up, if alpha loses its mastership before the failure is injected.
+const SET_UPS_MAX: usize = 3;
 
 /// Returns a command prefix under which no control group can be made. Skips the test and returns
 /// `None` if this machine cannot provide that.
@@ -68,7 +70,14 @@ impl Case {
     /// Returns `None` if this machine cannot run it.
     fn play(self) -> Option<()> {
         let [_, program, _] = self.names;
-        Cell::begin(self.platform, program, self.failure).map(Cell::assert_fails_over)
+        for _ in 0..SET_UPS_MAX {
+            let cell = Cell::begin(self.platform, program, self.failure)?;
+            if let Some(term) = cell.await_term_of_alpha() {
+                cell.assert_fails_over(term);
+                return Some(());
+            }
+        }
+        panic!("alpha has lost its mastership {SET_UPS_MAX} times before the failure was injected");
     }
 
     /// Runs this combination of platform, program and failure, and turns a panic into
