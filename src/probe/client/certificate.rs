@@ -186,9 +186,11 @@ pub(super) fn is_unsupported_rsa(key: &[u8]) -> bool {
     let Ok((_, key)) = SubjectPublicKeyInfo::from_der(key) else { return false };
     let Ok(PublicKey::RSA(key)) = key.parsed() else { return false };
 
-    // DER may put a zero byte in front of the modulus, which does not count towards its size.
-    let modulus_bytes = key.modulus.iter().skip_while(|byte| **byte == 0).count();
-    !(2048 / 8..=8192 / 8).contains(&modulus_bytes)
+    // Leading zeros do not count towards the size of the modulus.
+    let mut bytes = key.modulus.iter().skip_while(|byte| **byte == 0);
+    let Some(first) = bytes.next() else { return true };
+    let bits = first.ilog2() as usize + 1 + 8 * bytes.count();
+    !(2048..=8192).contains(&bits)
 }
 
 /// Returns the SHA-256 hash of a DER-encoded certificate.

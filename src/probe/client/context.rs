@@ -20,7 +20,7 @@ use quorate_system::trusted_path::Owners;
 use quorate_system::trusted_path::volume::secret_path::SecretPath;
 
 use super::ClientError;
-use super::key_shares::PostQuantumServers;
+use super::key_shares::KnownKeyShares;
 use super::known_addresses::KnownAddresses;
 use super::known_files::KnownFiles;
 use super::rdap::RdapCache;
@@ -69,7 +69,7 @@ pub struct ProbeContext {
     pub(super) rdap: RdapCache,
     roots: Arc<KeptRoots>,
     pub(super) signatures: Arc<KnownSignatures>,
-    pub(super) post_quantum_servers: PostQuantumServers,
+    pub(super) key_shares: KnownKeyShares,
     /// Whether the [`LargeBodyPermit`] is in use.
     has_large_body: Mutex<bool>,
     /// Notified when the permit is returned.
@@ -96,7 +96,7 @@ impl ProbeContext {
             rdap: RdapCache::default(),
             roots: Arc::default(),
             signatures: Arc::default(),
-            post_quantum_servers: PostQuantumServers::default(),
+            key_shares: KnownKeyShares::default(),
             has_large_body: Mutex::default(),
             permit_returned: Condvar::new(),
             clock_correction_ms: Arc::default(),

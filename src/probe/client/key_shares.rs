@@ -1,49 +1,91 @@
-//! Chooses the key shares of a TLS handshake.
+//! Chooses the key shares of a TLS handshake by the earlier handshakes with the same server.
 //!
-//! rustls sends a post-quantum share and one for P-384, which is costly to generate. A server that
-//! has chosen the post-quantum share gets only that one the next time. If it then needs another
-//! group, it asks for a second hello (RFC 8446, section 4.1.4).
+//! A post-quantum share makes the hello longer than one packet, which some servers and links cannot
+//! handle. Such a server fails once, and the probe that confirms the failure sends a short hello. A
+//! server that has answered a long hello never gets a short one, so breaking a connection to it
+//! does not weaken the next.
 //!
 //! The hints of rustls are not used. They come with session resumption, and would withhold the
 //! post-quantum share from a server that has once chosen another.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use quorate_system::thread::lock;
-use rustls::ClientConnection;
 use rustls::client::{KeyShareSelection, KeyShareSelector, PostQuantumAndClassical};
 use rustls::crypto::SupportedKxGroup;
 
 /// The number of servers that are remembered. At this limit, all are forgotten.
 const SERVERS_MAX: usize = 4096;
 
-/// The name of a server, and the address at which it was reached.
-pub(super) type Server = (String, Option<SocketAddr>);
+/// What the next hello to a server offers.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum KeyShares {
+    /// Both shares, to a server that has not answered them yet.
+    #[default]
+    BothOnTrial,
+    /// A post-quantum share and one for P-384.
+    Both,
+    /// The server has chosen the post-quantum share, so the costly one for P-384 is left out. If
+    /// the server needs another group, it asks for a second hello (RFC 8446, section 4.1.4).
+    PostQuantum,
+    /// No post-quantum group, because the last handshake has failed.
+    ClassicalOnTrial,
+    /// No post-quantum group, because the server has answered only without one.
+    Classical,
+}
 
-/// The servers whose last handshake has agreed on a post-quantum key exchange.
-#[derive(Debug, Default)]
-pub(super) struct PostQuantumServers(Mutex<BTreeSet<Server>>);
-
-impl PostQuantumServers {
-    pub(super) fn key_shares(&self, server: &Server) -> &'static dyn KeyShareSelector {
-        if lock(&self.0).contains(server) { &PostQuantumOnly } else { &PostQuantumAndClassical }
+impl KeyShares {
+    pub(super) fn offers(self, group: &dyn SupportedKxGroup) -> bool {
+        !matches!(self, Self::ClassicalOnTrial | Self::Classical) || !is_post_quantum(group)
     }
 
-    /// Records the handshake of `connection`, whether it has succeeded or not.
-    pub(super) fn record(&self, server: Server, connection: &ClientConnection) {
-        let group = connection.negotiated_key_exchange_group();
-        let mut servers = lock(&self.0);
-        if !group.is_some_and(|it| it.name().post_quantum_secure()) {
-            servers.remove(&server);
-            return;
-        }
+    pub(super) fn selector(self) -> &'static dyn KeyShareSelector {
+        if matches!(self, Self::PostQuantum) { &PostQuantumOnly } else { &PostQuantumAndClassical }
+    }
 
-        if servers.len() == SERVERS_MAX {
-            servers.clear();
+    /// Returns the offer for a server that has answered this one with its certificate, and has
+    /// chosen `group`.
+    pub(super) fn after_answer(self, group: Option<&dyn SupportedKxGroup>) -> Self {
+        match self {
+            Self::ClassicalOnTrial | Self::Classical => Self::Classical,
+            _ if group.is_some_and(is_post_quantum) => Self::PostQuantum,
+            Self::BothOnTrial | Self::Both | Self::PostQuantum => Self::Both,
         }
-        servers.insert(server);
+    }
+
+    /// Returns the offer for a server that has not answered this one with its certificate.
+    pub(super) fn after_failure(self) -> Self {
+        match self {
+            Self::BothOnTrial | Self::Classical => Self::ClassicalOnTrial,
+            Self::ClassicalOnTrial => Self::BothOnTrial,
+            Self::Both | Self::PostQuantum => Self::Both,
+        }
+    }
+}
+
+fn is_post_quantum(group: &dyn SupportedKxGroup) -> bool {
+    group.name().post_quantum_secure()
+}
+
+/// The name of a server, and the port of the connection.
+type Server = (String, Option<u16>);
+
+/// The offer for each server that has been contacted.
+#[derive(Debug, Default)]
+pub(super) struct KnownKeyShares(Mutex<BTreeMap<Server, KeyShares>>);
+
+impl KnownKeyShares {
+    pub(super) fn get(&self, server: &Server) -> KeyShares {
+        lock(&self.0).get(server).copied().unwrap_or_default()
+    }
+
+    pub(super) fn set(&self, server: Server, shares: KeyShares) {
+        let mut known = lock(&self.0);
+        if known.len() == SERVERS_MAX {
+            known.clear();
+        }
+        known.insert(server, shares);
     }
 }
 
@@ -57,7 +99,7 @@ impl KeyShareSelector for PostQuantumOnly {
         supported: &[&'static dyn SupportedKxGroup],
     ) -> KeyShareSelection {
         // With a hint, the library's selector sends only that share.
-        let hint = supported.iter().position(|group| group.name().post_quantum_secure());
+        let hint = supported.iter().position(|group| is_post_quantum(*group));
         PostQuantumAndClassical.select_key_shares(hint, supported)
     }
 }

@@ -134,13 +134,20 @@ impl<'a> Stream<'a> {
         }
 
         let client = self.socket.client;
-        let server = (host.to_owned(), self.trace.address);
-        let key_shares = client.context.post_quantum_servers.key_shares(&server);
+        let server = (host.to_owned(), self.trace.address.map(|it| it.port()));
+        let key_shares = client.context.key_shares.get(&server);
         let (mut connection, verifier) = tls::connection(client, host, protocols, key_shares)?;
         let watch = Stopwatch::start();
         let outcome = self.socket.handshake(&mut connection);
         self.trace.tls = watch.elapsed();
-        client.context.post_quantum_servers.record(server, &connection);
+
+        let has_certificate = verifier.presented.get().is_some();
+        let next_shares = if has_certificate {
+            key_shares.after_answer(connection.negotiated_key_exchange_group())
+        } else {
+            key_shares.after_failure()
+        };
+        client.context.key_shares.set(server, next_shares);
 
         // Record the server's certificates even if the handshake has failed.
         if let Some(chain) = verifier.presented.get() {
@@ -150,7 +157,6 @@ impl<'a> Stream<'a> {
         }
 
         if let Err(error) = outcome {
-            let has_certificate = verifier.presented.get().is_some();
             return Err(self.handshake_failure(&error, has_certificate));
         }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_protocol::types::Hash;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{KeyShareSelector, ResolvesClientCert, Resumption};
+use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
@@ -16,6 +16,7 @@ use rustls::{AlertDescription, CertificateError, CipherSuite, ClientConfig, Clie
 use rustls::{DigitallySignedStruct, Error, OtherError, SignatureScheme, SupportedCipherSuite};
 
 use super::certificate::{self, Certificate};
+use super::key_shares::KeyShares;
 use super::trust::{self, CachedAlgorithm, ChainEnd, KnownSignatures, Roots, Verification};
 use super::{Client, ClientError, FailedAttempt};
 use crate::settings::secret::Secret;
@@ -24,9 +25,14 @@ use crate::settings::secret::Secret;
 /// TLS.
 pub(super) const WAY_OUT: &str = "use a plain `tcp` check, or a `command` with check_http";
 
-/// Signature schemes that rustls cannot verify: Ed448, RSA-PSS keys and SHA-1 (RFC 8446, 4.2.3). They
-/// are offered only with the setting `insecure`, which skips the verification.
-const UNVERIFIABLE_SCHEMES: [u16; 6] = [0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
+/// The signature schemes that are offered only with the setting `insecure`, which skips the
+/// verification. They are P-521, ML-DSA, Ed448, RSA-PSS keys and SHA-1 (IANA's registry "TLS
+/// SignatureScheme").
+///
+/// rustls could verify P-521 and ML-DSA. But a server with two certificates would then present the
+/// one with such a key, which `pin`, `ca` or the system's roots may not accept.
+const RARE_SCHEMES: [u16; 10] =
+    [0x0603, 0x0904, 0x0905, 0x0906, 0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
 
 /// Creates the TLS state for a connection to `host` that offers `protocols` by ALPN. Also returns
 /// the verifier, which describes the server's certificates after the handshake.
@@ -34,7 +40,7 @@ pub(super) fn connection(
     client: Client<'_>,
     host: &str,
     protocols: &[&str],
-    key_shares: &'static dyn KeyShareSelector,
+    key_shares: KeyShares,
 ) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
 
@@ -43,6 +49,7 @@ pub(super) fn connection(
     let preferred = |it: &SupportedCipherSuite| it.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256;
     let index = provider.cipher_suites.iter().position(preferred).unwrap_or_default();
     provider.cipher_suites.swap(0, index);
+    provider.kx_groups.retain(|group| key_shares.offers(*group));
     let provider = Arc::new(provider);
 
     let trust = trust(client)?;
@@ -67,7 +74,7 @@ pub(super) fn connection(
         .with_client_cert_resolver(verifier.own.clone());
     // Disable session resumption, so that the server presents its certificate every time.
     config.resumption = Resumption::disabled();
-    config.kx_selector = key_shares;
+    config.kx_selector = key_shares.selector();
     config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
 
     let name = client.transport.sni.as_deref().unwrap_or(host).trim_end_matches('.');
@@ -75,6 +82,13 @@ pub(super) fn connection(
         ClientError::local(format!("quorate's TLS does not accept the name {name}; set `sni`"))
     })?;
     Ok((ClientConnection::new(config.into(), name).map_err(unusable)?, verifier))
+}
+
+/// Returns the schemes of `algorithms` without the [`RARE_SCHEMES`].
+fn common_schemes(algorithms: &WebPkiSupportedAlgorithms) -> Vec<SignatureScheme> {
+    let mut schemes = algorithms.supported_schemes();
+    schemes.retain(|scheme| !RARE_SCHEMES.contains(&u16::from(*scheme)));
+    schemes
 }
 
 /// Loads the client certificate and its key, and checks that they belong together. The equivalent
@@ -90,9 +104,11 @@ fn identity(
     let key = PrivateKeyDer::from_pem_slice(read(key)?.as_bytes()).map_err(|_| {
         ClientError::local("`client_key` has no key; it must be PEM, without a passphrase")
     })?;
-    let key = provider.key_provider.load_private_key(key).map_err(|_| {
+    let schemes = common_schemes(&provider.signature_verification_algorithms);
+    let key = provider.key_provider.load_private_key(key).ok();
+    let key = key.filter(|key| key.choose_scheme(&schemes).is_some()).ok_or_else(|| {
         ClientError::local(
-            "`client_key` must be RSA of 2,048 bits or more, P-256, P-384, P-521 or Ed25519",
+            "`client_key` must be RSA of 2,048 bits or more, P-256, P-384 or Ed25519",
         )
     })?;
 
@@ -296,9 +312,9 @@ impl ServerCertVerifier for ServerVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.algorithms.supported_schemes();
+        let mut schemes = common_schemes(&self.algorithms);
         if matches!(self.trust, Trust::Any) {
-            schemes.extend(UNVERIFIABLE_SCHEMES.map(SignatureScheme::from));
+            schemes.extend(RARE_SCHEMES.map(SignatureScheme::from));
         }
         schemes
     }
@@ -340,7 +356,10 @@ pub(super) fn explain(error: &Error) -> ClientError {
                        name, or need a client certificate";
             ClientError::remote(why).of(FailedAttempt::TlsRefused)
         }
-        Error::AlertReceived(Alert::ProtocolVersion) | Error::PeerIncompatible(_) => {
+        // In TLS 1.2, rustls refuses some of the `RARE_SCHEMES` before it asks the verifier.
+        Error::AlertReceived(Alert::ProtocolVersion)
+        | Error::PeerIncompatible(_)
+        | Error::PeerMisbehaved(rustls::PeerMisbehaved::SignedKxWithWrongAlgorithm) => {
             let what = "the server needs a version or option of TLS that quorate lacks, which has \
                         1.2 and 1.3";
             ClientError::limit(what, WAY_OUT)

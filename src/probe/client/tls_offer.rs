@@ -26,11 +26,11 @@ const OTHER_SUITES: [u16; 33] = [
     0x009e, 0x009f, 0xccaa, 0x0033, 0x0039, 0x0067, 0x006b, 0x0032, 0x0038, 0x009c, 0x009d, 0x002f,
     0x0035, 0x003c, 0x003d, 0xc012, 0x0016, 0x000a, 0x0005, 0x0004, 0x00ff,
 ];
-/// The offered key exchange groups: X25519, the NIST curves, X448, Brainpool, finite fields, and
-/// ML-KEM, alone and in its three hybrids (IANA's registry "TLS Supported Groups").
-const GROUPS: [u16; 22] = [
-    X25519, 23, 24, 25, 30, 26, 27, 28, 31, 32, 33, 256, 257, 258, 259, 260, 512, 513, 514, 0x11eb,
-    0x11ec, 0x11ed,
+/// The offered key exchange groups: X25519, the NIST curves, secp256k1, X448, Brainpool, finite
+/// fields, and ML-KEM, alone and in its three hybrids (IANA's registry "TLS Supported Groups").
+const GROUPS: [u16; 23] = [
+    X25519, 23, 24, 25, 22, 30, 26, 27, 28, 31, 32, 33, 256, 257, 258, 259, 260, 512, 513, 514,
+    0x11eb, 0x11ec, 0x11ed,
 ];
 const X25519: u16 = 29;
 /// The offered signature schemes: ECDSA, `EdDSA`, RSA-PSS, RSA and DSA, including variants with

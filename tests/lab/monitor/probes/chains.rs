@@ -36,6 +36,7 @@ use crate::support::polling::eventually;
 /// | `ed448`, `by-ed448` | the same with an Ed448 key |
 /// | `pss` | self-signed, with an RSA-PSS key |
 /// | `weak`, `by-weak` | a CA with a 1024-bit RSA key, and a certificate that it issued |
+/// | `rsa`, `short`, `k1` | self-signed: RSA of 2,048 and of 2,047 bits, and secp256k1 |
 /// | `odd`, `huge` | with an unknown critical extension, with 4000 names |
 /// | `deep`, `seven` | a server certificate, and the seven intermediate CAs above it |
 const SCRIPT: &str = r#"set -e; cd "$(dirname "$0")"
@@ -64,6 +65,10 @@ openssl req -newkey rsa:1024 -nodes -subj /CN=weak -keyout weak.key -out weak.cs
 issue weak - 100 "$CA
 $NAME" weak; issue by-weak weak 50 $NAME; issue odd root 50 "$NAME
 1.2.3.4=critical,ASN1:NULL"; issue huge root 50 "$NAME$(seq -f ,DNS:host%g.shop.test -s '' 4000)"
+openssl req -newkey rsa:2047 -nodes -subj /CN=short -keyout short.key -out short.csr
+issue short - 100 $NAME short; key k1 secp256k1; issue k1 - 100 $NAME k1
+openssl req -newkey rsa:2048 -nodes -subj /CN=rsa -keyout rsa.key -out rsa.csr
+issue rsa - 100 $NAME rsa
 last=root; for n in 1 2 3 4 5 6 7; do key i$n; issue i$n $last 100 $CA i$n; last=i$n; done
 issue deep i7 50 $NAME; cat i? >seven
 key root; issue impostor - 100 $CA root
@@ -303,6 +308,9 @@ fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
         ("weak", "-tls1_2 -cipher kRSA:%SECLEVEL=0", "weak", "quorate lacks"),
         ("weak", "-cipher ALL:%SECLEVEL=0", "weak", "2,048"),
         ("by-weak", "", "weak", "2,048"),
+        ("short", "", "short", "2,048"),
+        ("p521", "", "p521", "quorate lacks"),
+        ("k1", "-tls1_2 -groups secp256k1:P-256", "k1", "quorate lacks"),
         ("odd", "", "root", "critical extension"),
         ("huge", "", "root", "64 KiB"),
         ("deep", "-cert_chain @/seven", "root", "6 intermediates"),
@@ -312,6 +320,11 @@ fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
         server.keys = server.keys.replace("http: https://", "tls: ");
         server.trusting(ca).error(limit);
     }
+
+    lab.serve("ed448", "-tls1_2").probe("insecure: true").error("quorate lacks");
+    let identity = "client_cert: {file: @/p521}, client_key: {file: @/p521.key}";
+    let mutual = lab.serve("own", "-tls1_2 -Verify 1");
+    mutual.probe(&format!("insecure: true, {identity}")).error("`client_key` must be");
 
     // These servers have no certificate, or require one from the client.
     for options in ["-nocert", "-nocert -tls1_2", "-tls1_2 -Verify 1"] {
@@ -323,4 +336,10 @@ fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
     unverifiable.probe("ca: {file: @/p521}, sni: a.test").down("a.test");
     unverifiable.skip_days(51);
     unverifiable.trusting("p521").down("expired");
+}
+
+#[test]
+fn a_server_with_two_certificates_presents_the_one_with_the_common_key() {
+    let Some(lab) = Lab::new() else { return };
+    lab.serve("rsa", "-dcert @/p521 -dkey @/p521.key").trusting("rsa").up("200");
 }

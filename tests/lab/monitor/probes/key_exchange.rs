@@ -1,6 +1,7 @@
-//! Probes of servers that offer only one post-quantum key exchange. The system's OpenSSL is too old
-//! for these, so the servers use rustls.
+//! The post-quantum key exchange of probes. The system's OpenSSL is too old for it, so the servers
+//! use rustls.
 
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use rustls::HandshakeKind::{self, Full, FullWithHelloRetryRequest};
@@ -8,7 +9,7 @@ use rustls::crypto::aws_lc_rs::{default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::version::TLS13;
-use rustls::{ServerConfig, ServerConnection};
+use rustls::{NamedGroup, ServerConfig, ServerConnection};
 
 use super::{Probed, node, probe_on};
 use crate::support::polling::eventually;
@@ -34,18 +35,72 @@ fn a_server_that_gives_up_the_post_quantum_exchange_stays_up_and_needs_a_second_
     }
 }
 
+#[test]
+fn a_server_that_cannot_read_a_long_hello_fails_once_and_is_up_after_an_outage() {
+    // The server hangs up on a long hello, and during its outage on every hello.
+    let limit = Arc::new(AtomicU16::new(1000));
+    let server = server_with_limit(Arc::clone(&limit));
+    let context = node("");
+    let probe = || probe_on(&context, &check_of(&server));
+
+    probe().down("TLS handshake");
+    probe().up("");
+    probe().up("");
+
+    limit.store(0, Relaxed);
+    probe().down("TLS handshake");
+    limit.store(1000, Relaxed);
+    probe().up("");
+}
+
+#[test]
+fn a_broken_connection_does_not_take_the_post_quantum_exchange_from_a_server_that_had_it() {
+    let limit = Arc::new(AtomicU16::new(u16::MAX));
+    let server = server_with_limit(Arc::clone(&limit));
+    let context = node("");
+    for failures in [0, 1, 2] {
+        limit.store(0, Relaxed);
+        for _ in 0..failures {
+            probe_on(&context, &check_of(&server)).down("TLS handshake");
+        }
+
+        limit.store(u16::MAX, Relaxed);
+        probe_on(&context, &check_of(&server)).up("");
+        let group = eventually("the handshake is recorded", || server.all().pop());
+        assert_eq!(group, NamedGroup::X25519MLKEM768);
+    }
+}
+
+/// Starts a server that hangs up if a hello has more bytes than `limit`. It records the group of
+/// each complete handshake.
+fn server_with_limit(limit: Arc<AtomicU16>) -> StubServer<NamedGroup> {
+    let config = config_with(&[kx_group::X25519MLKEM768, kx_group::SECP384R1]);
+    StubServer::start(move |mut stream, record| {
+        let mut header = [0; 5];
+        stream.peek(&mut header).ok()?;
+        if u16::from_be_bytes([header[3], header[4]]) > limit.load(Relaxed) {
+            return None;
+        }
+
+        let mut tls = ServerConnection::new(Arc::clone(&config)).unwrap();
+        let outcome = tls.complete_io(&mut stream);
+        let group = tls.negotiated_key_exchange_group().filter(|_| !tls.is_handshaking())?;
+        record.send(group.name()).ok().and(outcome.ok().map(drop))
+    })
+}
+
 fn probe_with(group: &'static dyn SupportedKxGroup) -> Probed {
     probe_on(&node(""), &check_of(&server_with(&[group])))
 }
 
-fn check_of(server: &StubServer<HandshakeKind>) -> String {
+fn check_of<T>(server: &StubServer<T>) -> String {
     format!("tls: \"{}\", insecure: true", server.address)
 }
 
 /// Starts a server that has only the next of `groups` for each connection, and begins again after
 /// the last.
 fn server_with(groups: &[&'static dyn SupportedKxGroup]) -> StubServer<HandshakeKind> {
-    let configs: Vec<_> = groups.iter().copied().map(config_with).collect();
+    let configs: Vec<_> = groups.chunks(1).map(config_with).collect();
     let configs = Mutex::new(configs.into_iter().cycle());
     StubServer::start(move |mut stream, record| {
         let mut tls = ServerConnection::new(configs.lock().unwrap().next()?).unwrap();
@@ -55,10 +110,10 @@ fn server_with(groups: &[&'static dyn SupportedKxGroup]) -> StubServer<Handshake
     })
 }
 
-fn config_with(group: &'static dyn SupportedKxGroup) -> Arc<ServerConfig> {
+fn config_with(groups: &[&'static dyn SupportedKxGroup]) -> Arc<ServerConfig> {
     let own = rcgen::generate_simple_self_signed(["shop.test".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let provider = CryptoProvider { kx_groups: vec![group], ..default_provider() };
+    let provider = CryptoProvider { kx_groups: groups.to_vec(), ..default_provider() };
     let builder = ServerConfig::builder_with_provider(provider.into());
     let builder = builder.with_protocol_versions(&[&TLS13]).unwrap().with_no_client_auth();
     Arc::new(builder.with_single_cert(vec![own.cert.der().clone()], key).unwrap())
