@@ -1,8 +1,8 @@
 //! Chooses the key shares of a TLS handshake by the earlier handshakes with the same server.
 //!
-//! A post-quantum share makes the hello longer than one packet, which some servers and links cannot
-//! handle. Such a server fails once, and the probe that confirms the failure sends a short hello. A
-//! server that has answered a long hello never gets a short one, so breaking a connection to it
+//! A post-quantum share makes the hello longer than one packet, which some servers cannot handle.
+//! Such a server fails once, and the probe that confirms the failure sends a short hello. A server
+//! that has chosen the post-quantum share keeps getting it, so breaking a connection to that server
 //! does not weaken the next.
 //!
 //! The hints of rustls are not used. They come with session resumption, and would withhold the
@@ -21,17 +21,15 @@ const SERVERS_MAX: usize = 4096;
 /// What the next hello to a server offers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum KeyShares {
-    /// Both shares, to a server that has not answered them yet.
-    #[default]
-    BothOnTrial,
     /// A post-quantum share and one for P-384.
+    #[default]
     Both,
     /// The server has chosen the post-quantum share, so the costly one for P-384 is left out. If
     /// the server needs another group, it asks for a second hello (RFC 8446, section 4.1.4).
     PostQuantum,
     /// No post-quantum group, because the last handshake has failed.
     ClassicalOnTrial,
-    /// No post-quantum group, because the server has answered only without one.
+    /// No post-quantum group, because the server has answered once it was left out.
     Classical,
 }
 
@@ -50,16 +48,18 @@ impl KeyShares {
         match self {
             Self::ClassicalOnTrial | Self::Classical => Self::Classical,
             _ if group.is_some_and(is_post_quantum) => Self::PostQuantum,
-            Self::BothOnTrial | Self::Both | Self::PostQuantum => Self::Both,
+            Self::Both | Self::PostQuantum => Self::Both,
         }
     }
 
     /// Returns the offer for a server that has not answered this one with its certificate.
-    pub(super) fn after_failure(self) -> Self {
+    /// `is_refused` says whether the server has sent the alert for an offer that it cannot use.
+    pub(super) fn after_failure(self, is_refused: bool) -> Self {
         match self {
-            Self::BothOnTrial | Self::Classical => Self::ClassicalOnTrial,
-            Self::ClassicalOnTrial => Self::BothOnTrial,
-            Self::Both | Self::PostQuantum => Self::Both,
+            Self::Both => Self::ClassicalOnTrial,
+            Self::ClassicalOnTrial => Self::Both,
+            Self::Classical if is_refused => Self::Both,
+            Self::Classical | Self::PostQuantum => self,
         }
     }
 }

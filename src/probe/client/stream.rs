@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_health::tcp::connect;
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::{self, Deadline, Interest};
+use rustix::net::SendFlags;
 use rustls::{ClientConnection, ProtocolVersion};
 
 use super::proxy::Proxy;
@@ -19,6 +20,9 @@ use super::{Client, ClientError, FailedAttempt, addresses, tls};
 const LINE_BYTES_MAX: usize = super::http::HEAD_BYTES_MAX;
 /// The number of bytes that are read or encrypted at a time.
 const CHUNK_BYTES: usize = 4096;
+/// The largest TCP segment of a TLS hello. A post-quantum hello would fill a whole packet, which some
+/// tunnels drop silently. Short requests pass those, so the server is not down.
+const HELLO_SEGMENT_BYTES: usize = 940;
 
 /// The timings and TLS details that were recorded while a connection was established.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -86,7 +90,7 @@ impl<'a> Stream<'a> {
         let address = Some(address);
         let connect = watch.elapsed();
         let trace = ConnectionTrace { address, connect, ..ConnectionTrace::default() };
-        let socket = Socket { tcp, client, is_stopped: false };
+        let socket = Socket { tcp, client, is_stopped: false, is_handshaking: false };
         Ok(Self {
             trace,
             socket,
@@ -142,10 +146,12 @@ impl<'a> Stream<'a> {
         self.trace.tls = watch.elapsed();
 
         let has_certificate = verifier.presented.get().is_some();
-        let next_shares = if has_certificate {
-            key_shares.after_answer(connection.negotiated_key_exchange_group())
-        } else {
-            key_shares.after_failure()
+        let outcome = outcome.map_err(|error| self.handshake_failure(&error, has_certificate));
+        let next_shares = match &outcome {
+            Err(error) if !has_certificate => {
+                key_shares.after_failure(error.attempt == Some(FailedAttempt::TlsRefused))
+            }
+            Ok(()) | Err(_) => key_shares.after_answer(connection.negotiated_key_exchange_group()),
         };
         client.context.key_shares.set(server, next_shares);
 
@@ -156,9 +162,7 @@ impl<'a> Stream<'a> {
             self.trace.fingerprint = Some(chain.hash.to_string());
         }
 
-        if let Err(error) = outcome {
-            return Err(self.handshake_failure(&error, has_certificate));
-        }
+        outcome?;
 
         let is_tls13 = connection.protocol_version() == Some(ProtocolVersion::TLSv1_3);
         self.trace.version = Some(if is_tls13 { "TLS 1.3" } else { "TLS 1.2" });
@@ -403,17 +407,34 @@ struct Socket<'a> {
     client: Client<'a>,
     /// Whether `client.guard` has forbidden further writes.
     is_stopped: bool,
+    is_handshaking: bool,
 }
 
 impl Socket<'_> {
     fn handshake(&mut self, tls: &mut ClientConnection) -> io::Result<()> {
+        self.is_handshaking = true;
         while tls.is_handshaking() || tls.wants_write() {
             // If no byte was read or written, the server has closed the connection.
             if tls.complete_io(self)? == (0, 0) {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
         }
+        self.is_handshaking = false;
         Ok(())
+    }
+
+    /// Writes as much of `parts` as is possible without waiting.
+    fn send(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        if let [hello] = parts
+            && self.is_handshaking
+            && hello.len() > HELLO_SEGMENT_BYTES
+        {
+            // `EOR` ends the segment, also in a retransmission (`tcp_skb_can_collapse_to` in
+            // Linux). With `MORE`, it leaves together with the next.
+            let flags = SendFlags::EOR | SendFlags::MORE | SendFlags::NOSIGNAL;
+            return Ok(rustix::net::send(&self.tcp, &hello[..HELLO_SEGMENT_BYTES], flags)?);
+        }
+        self.tcp.write_vectored(parts)
     }
 
     /// Waits until the socket is ready. Fails with `TimedOut` at the deadline.
@@ -454,7 +475,7 @@ impl Write for Socket<'_> {
                 return Err(ErrorKind::PermissionDenied.into());
             }
 
-            match self.tcp.write_vectored(parts) {
+            match self.send(parts) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.wait(Interest::Writing)?;
                 }

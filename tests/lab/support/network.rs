@@ -245,15 +245,20 @@ impl Network {
     /// Returns a listener of the test process that is bound in the network namespace of `machine`.
     /// Requires root.
     pub(crate) fn listener(&self, machine: usize) -> TcpListener {
+        self.within(machine, || TcpListener::bind((address(machine), 0)).unwrap())
+    }
+
+    /// Does `work` in the network namespace of `machine`. Requires root.
+    pub(crate) fn within<T: Send>(&self, machine: usize, work: impl FnOnce() -> T + Send) -> T {
         let path = format!("/proc/{}/ns/net", self.machines[machine].child.id());
         let namespace = File::open(path).unwrap();
 
         // Use a separate thread, because entering a namespace affects the calling thread.
-        let listen = || {
+        let work_inside = || {
             move_into_link_name_space(namespace.as_fd(), None).unwrap();
-            TcpListener::bind((address(machine), 0)).unwrap()
+            work()
         };
-        std::thread::scope(|scope| scope.spawn(listen).join().unwrap())
+        std::thread::scope(|scope| scope.spawn(work_inside).join().unwrap())
     }
 
     /// Removes all packet filters, so that every machine can reach every other machine again.

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
+use rustix::process::geteuid;
 use rustls::HandshakeKind::{self, Full, FullWithHelloRetryRequest};
 use rustls::crypto::aws_lc_rs::{default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
@@ -12,7 +13,9 @@ use rustls::version::TLS13;
 use rustls::{NamedGroup, ServerConfig, ServerConnection};
 
 use super::{Probed, node, probe_on};
+use crate::lab::support::network::Network;
 use crate::support::polling::eventually;
+use crate::support::skipping::skip;
 use crate::support::stub_server::StubServer;
 
 /// M6
@@ -48,8 +51,25 @@ fn a_server_that_cannot_read_a_long_hello_fails_once_and_is_up_after_an_outage()
     probe().up("");
 
     limit.store(0, Relaxed);
-    probe().down("TLS handshake");
+    for _ in 0..3 {
+        probe().down("TLS handshake");
+    }
     limit.store(1000, Relaxed);
+    probe().up("");
+}
+
+#[test]
+fn a_server_that_got_the_short_hello_gets_the_long_one_when_it_demands_it() {
+    let (hybrid, classical) = (kx_group::X25519MLKEM768, kx_group::SECP384R1);
+    // A refused probe makes a second connection, to find out why.
+    let lacking = kx_group::MLKEM1024;
+    let server = server_with(&[lacking, lacking, classical, hybrid, hybrid, hybrid]);
+    let context = node("");
+    let probe = || probe_on(&context, &check_of(&server));
+
+    probe().error("quorate lacks");
+    probe().up("");
+    probe().error("quorate lacks");
     probe().up("");
 }
 
@@ -69,6 +89,21 @@ fn a_broken_connection_does_not_take_the_post_quantum_exchange_from_a_server_tha
         let group = eventually("the handshake is recorded", || server.all().pop());
         assert_eq!(group, NamedGroup::X25519MLKEM768);
     }
+}
+
+#[test]
+fn the_long_hello_passes_a_link_that_drops_large_packets_on_the_way_to_the_server() {
+    if !geteuid().is_root() {
+        return skip("only root can enter a network namespace");
+    }
+    let Some(network) = Network::of(2) else { return };
+    network.narrow(0, 1, 1000);
+    let config = config_with(&[kx_group::X25519MLKEM768]);
+    let server = StubServer::<()>::on(network.listener(1), move |mut stream, _| {
+        let mut tls = ServerConnection::new(Arc::clone(&config)).unwrap();
+        tls.complete_io(&mut stream).ok().map(drop)
+    });
+    network.within(0, || probe_on(&node(""), &check_of(&server))).up("");
 }
 
 /// Starts a server that hangs up if a hello has more bytes than `limit`. It records the group of
