@@ -321,7 +321,8 @@ fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
         server.trusting(ca).error(limit);
     }
 
-    lab.serve("ed448", "-tls1_2").probe("insecure: true").error("quorate lacks");
+    // The settings of a machine may leave Ed448 out of the default signatures.
+    lab.serve("ed448", "-tls1_2 -sigalgs ed448").probe("insecure: true").error("quorate lacks");
     let identity = "client_cert: {file: @/p521}, client_key: {file: @/p521.key}";
     let mutual = lab.serve("own", "-tls1_2 -Verify 1");
     mutual.probe(&format!("insecure: true, {identity}")).error("`client_key` must be");
