@@ -110,11 +110,17 @@ class EtcdLock(contenders.Etcd):
         """Returns the holder of the lock, once both other clients wait for it and another member leads etcd."""
 
         def found() -> list[int] | None:
+            # etcdctl does not watch its session while the command runs (`lockUntilSignal`), so the worker of a cut
+            # never stops. Two clients may also start a worker when that one is killed.
+            if len(running := self.ticks.running_nodes()) > 1:
+                for index in running:
+                    self.crash(index)
+                return None
+
             # A read is linearizable by default, so an answer shows that the member follows a leader.
             answers = [self.ask(index, "get", "--prefix", f"{LOCK}/") for index in range(3)]
             if not all(answer and answer.get("count") == 3 for answer in answers):
                 return None
-            running = self.ticks.running_nodes()
             return running if len(running) == 1 and self.is_follower(running[0]) else None
 
         return lab.until("one client has the lock, and two wait", found, pause=0.5)[0]
@@ -224,19 +230,12 @@ def isolated(cluster: Contender, old: int) -> dict[str, float]:
 
     # A worker counts until its last tick, so both workers need the time for one more.
     time.sleep(SILENCE_S)
-    figures = {
+    return {
         "cut off": cluster.ticks.without(start, end),
         "cut off, next worker": cluster.ticks.await_start(start) - start,
         "two programs in the cut": cluster.ticks.doubled(start, healed),
         "two programs after it": cluster.ticks.doubled(healed, end),
     }
-
-    # etcdctl does not watch its session while the command runs (`lockUntilSignal`), so the old worker never stops.
-    # Sometimes both other clients start a worker, so all workers are killed.
-    if len(running := cluster.ticks.running_nodes()) > 1:
-        for index in running:
-            cluster.crash(index)
-    return figures
 
 
 FAULTS = {fault.__name__: fault for fault in (terminated, restarted, lost, isolated)}
